@@ -175,6 +175,11 @@ fn explain(
     let own_hash = resolved.as_ref().ok().map(|(bundle, _)| bundle.hash());
     let other_cluster = (published.filter(|head| own_hash.as_ref() != Some(&head.hash)))
         .and_then(|head| other_cluster(config, head));
+    if let Some(cluster) = other_cluster {
+        for origin in files.values_mut() {
+            *origin = format!("cluster {cluster}");
+        }
+    }
     let (mut provenance, revision, mut merged, note) = match (head, resolved) {
         (Ok(Some(head)), resolved) => {
             let stored = stored_provenance(&head.bundle);
@@ -602,6 +607,25 @@ mod tests {
             !json.contains("hunter2") && json.contains("\"secret\":true"),
             "{json}"
         );
+    }
+
+    #[test]
+    fn files_of_another_cluster_name_no_local_object() {
+        let mut config = config();
+        let decision = quorate_crds::AgreementStatus {
+            origin: "eu".into(),
+            hash: head().hash,
+            ..Default::default()
+        };
+        config.status.get_or_insert_default().agreement = Some(decision);
+        for (own_port, is_foreign) in [("9", true), ("8443", false)] {
+            let explained = explain(&config, Ok(Some(head())), Ok(sources(own_port)), "", true);
+            let explained = explained.unwrap();
+            let (text, note) = (text(PLAIN, &explained), explained.note.unwrap_or_default());
+            assert!(text.contains("8443"), "{text}");
+            assert_eq!(note.contains("layers of cluster eu"), is_foreign, "{note}");
+            assert_eq!(text.contains("Secret shop/web-db"), !is_foreign, "{text}");
+        }
     }
 
     #[test]

@@ -24,6 +24,9 @@ use crate::{
 /// The interval at which ages are redrawn.
 const TICK: Duration = Duration::from_secs(1);
 
+const NO_ACCESS: &str = "no pod has reported that it reads this config. If pods with a sidecar \
+    should, name their service account in spec.access.serviceAccounts";
+
 /// The event that ends the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Goal {
@@ -322,9 +325,8 @@ fn without_readers(config: &DistributedConfig) -> Option<String> {
     let nobody = match &status.pods {
         None if accounts.next().is_some() => "no pod has reported that it reads this config".into(),
         None if users(config).is_some() => return None,
-        None => {
-            return Some("no pod has reported that it reads this config. If pods with a sidecar should, name their service account in spec.access.serviceAccounts".into());
-        }
+        None => return Some(NO_ACCESS.into()),
+        Some(pods) if pods.desired == 0 && spec.access.is_none() => return Some(NO_ACCESS.into()),
         Some(pods)
             if pods.desired > 0
                 && spec.selector.is_some()
@@ -380,6 +382,7 @@ mod tests {
     #[test]
     fn a_config_that_no_pod_reads_gets_a_warning() {
         let selector = "selector: {}";
+        let admitted = "selector: {}, access: {serviceAccounts: [web]}";
         let output = "selector: {}, outputs: [{kind: Secret, name: a}]";
         for (spec, pods, is_expected) in [
             (selector, Some("desired: 2, applied: 0"), true),
@@ -390,7 +393,8 @@ mod tests {
                 false,
             ),
             (selector, Some("desired: 2, applied: 0, pinned: 1"), false),
-            (selector, Some("desired: 0, applied: 0"), false),
+            (selector, Some("desired: 0, applied: 0"), true),
+            (admitted, Some("desired: 0, applied: 0"), false),
             (output, Some("desired: 2, applied: 0"), false),
             ("access: {serviceAccounts: [web]}", None, true),
             ("", None, true),

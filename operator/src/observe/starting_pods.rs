@@ -1,5 +1,5 @@
 //! Watches the pods with a sidecar until they start, so that a config learns at once of one that
-//! may not read it. Other pods cause no run of a healthy config.
+//! may not read it. Pods that `spec.access` has always named cause no run.
 
 use std::{collections::HashSet, time::Duration};
 
@@ -7,7 +7,7 @@ use futures::{StreamExt, future::join_all};
 use jiff::Timestamp;
 use kube::{api::ListParams, runtime::watcher::Event};
 use quorate_client::Raw;
-use quorate_crds::{DistributedConfig, WorkloadState};
+use quorate_crds::DistributedConfig;
 use quorate_injection::LABEL;
 
 use super::{
@@ -18,11 +18,20 @@ use crate::{
     Key, Operator,
     api::scopes,
     decide::facts::WaitingPod,
-    store::{Store, starting_pods::StartingPod},
+    store::{
+        Store,
+        starting_pods::{Admission, StartingPod},
+    },
 };
 
 /// A sidecar with a Role of its own has its files after this many seconds, and changes no status.
 const GRACE: i64 = 2;
+
+/// For how long a pod counts whose sidecar has not started, in seconds. It may never get a node.
+const LONGEST_START: i64 = 120;
+
+/// How long a sidecar may take to notice that it has got access, in seconds.
+const LONGEST_RETRY: i64 = 60;
 
 /// The longest delay before a broken watch is retried.
 const LONGEST_DELAY: Duration = Duration::from_secs(30);
@@ -74,65 +83,125 @@ fn identity(raw: &Raw<PodObject>) -> (String, String) {
 
 fn record(store: &Store, (namespace, uid): &(String, String), pod: Option<&StartingPod>) {
     let before = store.starting_pods.set(namespace, uid, pod.cloned());
+    let (before, waited_for) = before.unzip();
     if before.as_ref() == pod {
         return;
     }
+    let waited_for = waited_for.unwrap_or_default();
     for pod in before.iter().chain(pod) {
         for name in &pod.configs {
             let key = Key {
                 namespace: namespace.clone(),
                 name: name.clone(),
             };
-            if (store.config(&key))
-                .is_some_and(|config| pod.is_left_out_by(&config) || is_failing(&config))
+            let config = store.config(&key);
+            if config.is_some_and(|config| waited_for.contains(name) || pod.is_left_out_by(&config))
             {
                 store.expire_pods(&key);
-                let delay = Duration::from_secs(GRACE.unsigned_abs());
-                store.queue.add_after(key, delay);
+                store.queue.add(key);
             }
         }
     }
 }
 
-/// A pod that has got its access may be the reason, and its start the end of that.
-fn is_failing(config: &DistributedConfig) -> bool {
-    let account = (config.status.as_ref()).and_then(|status| status.account.as_ref());
-    account.is_some_and(|account| account.state == WorkloadState::Failing)
+/// What the status says of a pod, and the Unix second at which that changes by itself. Pure.
+///
+/// While no pod reports, nothing suggests that pods have a Role of their own. A pod then counts
+/// from its creation on, so that a first deploy does not pass in the moment before its sidecar
+/// runs.
+fn standing(
+    pod: StartingPod,
+    admission: Admission,
+    (has_reports, now): (bool, i64),
+) -> (Option<WaitingPod>, Option<i64>) {
+    let (is_shown, changes_at) = match (admission, pod.started_at) {
+        (Admission::Granted(at), _) => (now < at + LONGEST_RETRY, at + LONGEST_RETRY),
+        (Admission::Lacking, Some(at)) if has_reports && now < at + GRACE => (false, at + GRACE),
+        (Admission::Lacking, Some(at)) => (true, at + PATIENCE),
+        (Admission::Lacking, None) => {
+            let end = pod.created_at + LONGEST_START;
+            (!has_reports && now < end, end)
+        }
+    };
+    let is_lacking = admission == Admission::Lacking;
+    let shown = is_shown.then(|| WaitingPod {
+        remedy: is_lacking.then(|| pod.remedy()),
+        is_overdue: is_lacking && pod.started_at.is_some_and(|at| now >= at + PATIENCE),
+        name: pod.name,
+    });
+    (shown, (now < changes_at).then_some(changes_at))
 }
 
-/// The seconds that each pod has waited which `spec.access` leaves out and which does not report.
-fn waits(store: &Store, config: &DistributedConfig) -> Vec<(i64, StartingPod)> {
-    let mut pods = store.starting_pods.left_out_by(config);
-    if !pods.is_empty() {
-        let reports = store.replicas(&Key::of(config));
-        pods.retain(|uid, _| !reports.contains_key(uid));
+/// The standing of each pod that `spec.access` leaves out or has left out, and that does not
+/// report.
+fn standings(
+    store: &Store,
+    config: &DistributedConfig,
+    now: i64,
+) -> Vec<(Option<WaitingPod>, Option<i64>)> {
+    let mut pods = store.starting_pods.left_out_by(config, now);
+    if pods.is_empty() {
+        return Vec::new();
     }
-    let now = Timestamp::now().as_second();
-    (pods.into_values().map(|pod| (now - pod.since, pod))).collect()
+    let reports = store.replicas(&Key::of(config));
+    pods.retain(|uid, _| !reports.contains_key(uid));
+    let of_pod = |(pod, admission)| standing(pod, admission, (!reports.is_empty(), now));
+    pods.into_values().map(of_pod).collect()
 }
 
-/// The pods that wait for a config, most likely because they may not read it.
+/// The pods that wait for a config, most likely because they may not read it. Those that still
+/// lack access come first.
 #[must_use]
 pub fn without_access(store: &Store, config: &DistributedConfig) -> Vec<WaitingPod> {
-    let lasting = waits(store, config)
-        .into_iter()
-        .filter(|(seconds, _)| *seconds >= GRACE);
-    let mut pods: Vec<_> = lasting
-        .map(|(seconds, pod)| WaitingPod {
-            remedy: pod.remedy(),
-            name: pod.name,
-            is_overdue: seconds >= PATIENCE,
-        })
-        .collect();
-    pods.sort_by(|one, other| one.name.cmp(&other.name));
+    let all = standings(store, config, Timestamp::now().as_second());
+    let mut pods: Vec<_> = all.into_iter().filter_map(|(pod, _)| pod).collect();
+    pods.sort_by_cached_key(|pod| (pod.remedy.is_none(), pod.name.clone()));
     pods
 }
 
 /// The time until that list changes by itself.
 #[must_use]
 pub fn next_change(store: &Store, config: &DistributedConfig) -> Option<Duration> {
-    let waited = waits(store, config).into_iter().map(|(seconds, _)| seconds);
-    let left = waited.flat_map(|seconds| [GRACE - seconds, PATIENCE - seconds]);
-    let next = left.filter(|seconds| *seconds > 0).min()?;
-    Some(Duration::from_secs(next.unsigned_abs()))
+    let now = Timestamp::now().as_second();
+    let all = standings(store, config, now).into_iter();
+    let next = all.filter_map(|(_, changes_at)| changes_at).min()?;
+    Some(Duration::from_secs(next.abs_diff(now)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        Admission::{Granted, Lacking},
+        *,
+    };
+
+    #[test]
+    fn a_pod_counts_only_while_access_is_the_likely_cause() {
+        for (admission, started_at, has_reports, now, expected) in [
+            (Lacking, None, false, 0, "waits until 120"),
+            (Lacking, None, false, 120, "unseen"),
+            (Lacking, None, true, 0, "unseen until 120"),
+            (Lacking, Some(10), true, 11, "unseen until 12"),
+            (Lacking, Some(10), true, 12, "waits until 30"),
+            (Lacking, Some(10), false, 10, "waits until 30"),
+            (Lacking, Some(10), true, 30, "overdue"),
+            (Granted(100), Some(10), true, 100, "waits until 160"),
+            (Granted(100), Some(10), true, 160, "unseen"),
+        ] {
+            let pod = StartingPod {
+                name: "a".into(),
+                configs: Vec::new(),
+                account: "shop".into(),
+                created_at: 0,
+                started_at,
+            };
+            let (shown, changes_at) = standing(pod, admission, (has_reports, now));
+            let word = shown.map_or(
+                "unseen",
+                |pod| if pod.is_overdue { "overdue" } else { "waits" },
+            );
+            let end = changes_at.map(|at| format!(" until {at}"));
+            assert_eq!(format!("{word}{}", end.unwrap_or_default()), expected);
+        }
+    }
 }

@@ -50,9 +50,14 @@ pub fn with_waiting_pods(
     listed: Vec<(String, String)>,
     without_access: &[WaitingPod],
 ) -> ConditionSet {
-    let overdue = without_access.iter().filter(|pod| pod.is_overdue);
-    let overdue = overdue.map(|pod| (pod.name.clone(), pod.remedy.clone()));
-    let pods: BTreeMap<_, _> = listed.into_iter().chain(overdue).collect();
+    let mut pods: BTreeMap<_, _> = listed.into_iter().collect();
+    // The watch knows better than a list, which may be older than a change of `spec.access`.
+    for pod in without_access {
+        match pod.remedy.clone().filter(|_| pod.is_overdue) {
+            Some(remedy) => pods.insert(pod.name.clone(), remedy),
+            None => pods.remove(&pod.name),
+        };
+    }
     let Some((first, remedy)) = pods
         .first_key_value()
         .filter(|_| conditions.ready == Some(true))

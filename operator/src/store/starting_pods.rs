@@ -1,4 +1,4 @@
-//! The pods whose sidecar runs, and has no files yet. Without the right to read a config, such a
+//! The pods whose sidecar has no files yet. Without the right to read a config, such a
 //! pod cannot report that it waits.
 
 use std::collections::{BTreeMap, HashMap};
@@ -20,8 +20,10 @@ pub struct StartingPod {
     pub configs: Vec<String>,
     /// Its service account.
     pub account: String,
-    /// When its sidecar started, in Unix seconds.
-    pub since: i64,
+    /// When it was created, in Unix seconds.
+    pub created_at: i64,
+    /// When its sidecar first started.
+    pub started_at: Option<i64>,
 }
 
 impl StartingPod {
@@ -42,25 +44,50 @@ impl StartingPod {
     }
 }
 
+/// How `spec.access` stands to a pod that it leaves out, or has left out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Admission {
+    /// It lacks the pod's service account.
+    Lacking,
+    /// It has had that since this Unix second.
+    Granted(i64),
+}
+
+struct Entry {
+    pod: StartingPod,
+    /// By the name of the config.
+    admissions: BTreeMap<String, Admission>,
+}
+
 /// All such pods, by namespace and uid.
 #[derive(Default)]
-pub struct StartingPods(Mutex<HashMap<String, BTreeMap<String, StartingPod>>>);
+pub struct StartingPods(Mutex<HashMap<String, BTreeMap<String, Entry>>>);
 
 impl StartingPods {
-    /// Records a pod, or with `None` that it no longer waits. Returns what was known of it before.
-    pub fn set(&self, namespace: &str, uid: &str, pod: Option<StartingPod>) -> Option<StartingPod> {
+    /// Records a pod, or with `None` that it no longer waits. Returns what was known of it before,
+    /// and the configs that have left it out.
+    pub fn set(
+        &self,
+        namespace: &str,
+        uid: &str,
+        pod: Option<StartingPod>,
+    ) -> Option<(StartingPod, Vec<String>)> {
         let mut all = self.0.lock();
         let pods = all.entry(namespace.to_owned()).or_default();
         let before = pods.remove(uid);
         if let Some(pod) = pod
             && pods.len() < MAX_PODS
         {
-            pods.insert(uid.to_owned(), pod);
+            let admissions = before
+                .iter()
+                .flat_map(|entry| entry.admissions.clone())
+                .collect();
+            pods.insert(uid.to_owned(), Entry { pod, admissions });
         }
         if pods.is_empty() {
             all.remove(namespace);
         }
-        before
+        before.map(|entry| (entry.pod, entry.admissions.into_keys().collect()))
     }
 
     /// The namespace and the uid of each pod in a namespace (`None` is all).
@@ -75,13 +102,26 @@ impl StartingPods {
             .collect()
     }
 
-    /// The pods that ask for a config whose `spec.access` leaves them out, by uid.
+    /// The pods that a config's `spec.access` leaves out or has left out, by uid.
     #[must_use]
-    pub fn left_out_by(&self, config: &DistributedConfig) -> BTreeMap<String, StartingPod> {
-        let (Key { namespace, name }, all) = (Key::of(config), self.0.lock());
-        let pods = all.get(&namespace).into_iter().flatten();
-        pods.filter(|(_, pod)| pod.configs.contains(&name) && pod.is_left_out_by(config))
-            .map(|(uid, pod)| (uid.clone(), pod.clone()))
-            .collect()
+    pub fn left_out_by(
+        &self,
+        config: &DistributedConfig,
+        now: i64,
+    ) -> BTreeMap<String, (StartingPod, Admission)> {
+        let (Key { namespace, name }, mut all) = (Key::of(config), self.0.lock());
+        let admission = |(uid, Entry { pod, admissions }): (&String, &mut Entry)| {
+            let admission = match admissions.get(&name) {
+                _ if pod.configs.contains(&name) && pod.is_left_out_by(config) => {
+                    Admission::Lacking
+                }
+                Some(Admission::Lacking) => Admission::Granted(now),
+                known => *known?,
+            };
+            admissions.insert(name.clone(), admission);
+            Some((uid.clone(), (pod.clone(), admission)))
+        };
+        let pods = all.get_mut(&namespace).into_iter().flatten();
+        pods.filter_map(admission).collect()
     }
 }

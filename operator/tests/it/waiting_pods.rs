@@ -134,6 +134,22 @@ async fn a_late_pod_without_access_shows_at_once() {
         shop.api.put(PODS, labelled(60));
         pass(4).await;
         shop.shows("Ready", NO_ACCESS);
+        // The advice is followed, and the sidecar has yet to try again.
+        shop.change("web", |spec| {
+            spec["access"]["serviceAccounts"][0] = json!("shop")
+        })
+        .await;
+        pass(35).await;
+        let ready = shop.condition("web", "Ready");
+        assert!(
+            ready.starts_with("True") && ready.contains("have got access"),
+            "{ready}"
+        );
+        assert!(
+            state() != "Failing" && pending() == 1,
+            "{}",
+            shop.status("web")
+        );
         shop.api.edit(
             &format!("{PODS}/a"),
             |pod| {

@@ -104,7 +104,7 @@ pub async fn recipients(to: &SignalTo) -> Result<Vec<Pid>, String> {
     let chosen = found.recipients(to.signal);
     let pids: Vec<_> = chosen.filter_map(|one| Pid::from_raw(one.pid)).collect();
     if found.processes.is_empty() {
-        Err(names::not_found(&to.program, found.seen.iter()))
+        Err(names::not_found(&to.program, &found.seen))
     } else if pids.is_empty() {
         Err(format!(
             "{} gets no signal, because it has no handler for it: give it one, or use another hook",
@@ -157,8 +157,11 @@ fn matching(to: &SignalTo) -> io::Result<Found> {
     all.retain(|pid, names| {
         !names.is_ours() && !ancestors(*pid).any(|above| runners.contains(&above))
     });
+    let processes = select(&all, Names::runs);
+    // Where containers share their processes, the first one is the pod's sandbox.
+    all.remove(&1);
     Ok(Found {
-        processes: select(&all, Names::runs),
+        processes,
         are_by_command: true,
         seen: all.into_values().collect(),
     })

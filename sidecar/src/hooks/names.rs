@@ -4,8 +4,6 @@ use std::collections::BTreeSet;
 
 /// This program. It runs as the sidecar, as the companion, and around a command with a lock.
 const OURS: &str = "quorate-sidecar";
-/// The first process of a pod whose containers share their processes.
-const SANDBOX: &str = "pause";
 /// The kernel keeps this many bytes of a process's name.
 const NAME_BYTES: usize = 15;
 /// The most names in an error.
@@ -97,12 +95,11 @@ fn script<'a>(mut arguments: impl Iterator<Item = &'a str>) -> Option<&'a str> {
 
 /// The error for a program that none of these processes of the application is. It reaches the
 /// config's status, so it has no argument, and no title that a program has written over them.
-pub fn not_found<'a>(program: &str, seen: impl Iterator<Item = &'a Names>) -> String {
+pub fn not_found(program: &str, seen: &[Names]) -> String {
     let is_plain = |name: &&str| {
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
         (1..=2 * NAME_BYTES).contains(&name.len()) && name.bytes().all(is_allowed)
     };
-    let seen: Vec<_> = seen.filter(|names| names.own != SANDBOX).collect();
     if seen.is_empty() {
         return format!("no process {program} is seen: does the pod set shareProcessNamespace?");
     }
@@ -166,12 +163,11 @@ mod tests {
     #[test]
     fn the_error_lists_names_and_no_arguments() {
         let seen = [
-            names("pause", "/pause|"),
             names("MainThread", "node|--token|hunter2|server.js|"),
             names("postgres", "postgres: shop hunter2|"),
         ];
-        let error = not_found("nginx", seen.iter());
+        let error = not_found("nginx", &seen);
         assert!(error.ends_with(": MainThread, node, postgres"), "{error}");
-        assert!(not_found("nginx", seen[..1].iter()).contains("shareProcessNamespace"));
+        assert!(not_found("nginx", &[]).contains("shareProcessNamespace"));
     }
 }

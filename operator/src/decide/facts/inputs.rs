@@ -112,13 +112,13 @@ pub struct EvictedPod {
     pub since: i64,
 }
 
-/// A pod that waits for its first files, and that `spec.access` leaves out.
+/// A pod that waits for its first files, and that `spec.access` leaves out or has left out.
 #[derive(Clone, Debug)]
 pub struct WaitingPod {
     /// Its name.
     pub name: String,
-    /// What to do.
-    pub remedy: String,
+    /// What to do, unless it has just got its access.
+    pub remedy: Option<String>,
     /// Whether it has waited for so long that it cannot have a Role of its own.
     pub is_overdue: bool,
 }

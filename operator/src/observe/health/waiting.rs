@@ -62,7 +62,7 @@ fn names_config(metadata: &ObjectMeta, config: &str) -> bool {
     named_configs(metadata).any(|named| named == config)
 }
 
-/// Returns the pod if it stays, and its sidecar runs without files.
+/// Returns the pod if it stays, and its sidecar has no files.
 pub(in crate::observe) fn starting(pod: &PodObject) -> Option<StartingPod> {
     let is_leaving = pod.metadata.deletion_timestamp.is_some();
     with_waiting_sidecar((&pod.metadata, &pod.spec, pod.status.as_ref()?)).filter(|_| !is_leaving)
@@ -75,15 +75,20 @@ fn with_waiting_sidecar(
         return None;
     }
     let mut containers = status.init_container_statuses.iter();
-    let sidecar = containers.find(|one| one.name == SIDECAR && !one.ready)?;
+    let sidecar = containers.find(|one| one.name == SIDECAR);
+    let is_injected = spec.init_containers.iter().any(|one| one.name == SIDECAR);
+    if sidecar.map_or(!is_injected, |sidecar| sidecar.ready) {
+        return None;
+    }
     let configs = named_configs(metadata).filter(|name| name.len() <= MAX_NAME);
     let account = spec.service_account_name.as_deref().unwrap_or("default");
     Some(StartingPod {
         name: metadata.name.clone()?,
         configs: configs.take(MAX_CONFIGS).map(str::to_owned).collect(),
         account: account.to_owned(),
+        created_at: (metadata.creation_timestamp.as_ref()).map_or(0, |time| time.0.as_second()),
         // A failing startup probe restarts the sidecar.
-        since: sidecar.starts().min()?,
+        started_at: sidecar.and_then(|sidecar| sidecar.starts().min()),
     })
 }
 
@@ -98,7 +103,7 @@ pub(in crate::observe) fn read(
         config.name_any(),
         with_waiting_sidecar((metadata, spec, status))?,
     );
-    if now - pod.since < PATIENCE || !names_config(metadata, &name) {
+    if now - pod.started_at? < PATIENCE || !names_config(metadata, &name) {
         return None;
     }
     let cause = if pod.is_left_out_by(config) {

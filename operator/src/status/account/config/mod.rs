@@ -328,9 +328,9 @@ impl Facts<'_> {
                     .to_owned()
             }),
             self.other_cluster(),
-            readers
-                .without_access()
-                .filter(|_| reading.advice != Some(Advice::GrantAccess)),
+            readers.without_access().filter(|note| {
+                reading.advice != Some(Advice::GrantAccess) && reading.cause.as_ref() != Some(note)
+            }),
             readers.strangers(),
             secrets::waiting(self, reading, changes.first()),
             uses::awaited(self),

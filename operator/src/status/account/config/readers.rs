@@ -118,12 +118,14 @@ impl<'a> Readers<'a> {
     pub fn without_access(&self) -> Option<String> {
         let pods = &self.facts.inputs.without_access;
         let (first, names) = (pods.first()?, pods.iter().map(|pod| pod.name.as_str()));
-        Some(format!(
-            "pods wait for their first files: {}; for {}, {}",
-            name_list(names),
-            first.name,
-            first.remedy
-        ))
+        let names = name_list(names);
+        Some(match &first.remedy {
+            Some(remedy) => format!(
+                "pods wait for their first files: {names}; for {}, {remedy}",
+                first.name
+            ),
+            None => format!("pods have got access, and start within a minute: {names}"),
+        })
     }
 
     pub fn strangers(&self) -> Option<String> {

@@ -223,7 +223,8 @@ impl Pods<'_> {
     fn still_down(&self) -> Option<Reading> {
         let has_failed = self.facts.previous?.state == State::Failing;
         let cause = "no pod has become ready since the last failure";
-        (has_failed && self.has_no_ready_pod())
+        let is_explained = !self.facts.inputs.without_access.is_empty();
+        (has_failed && self.has_no_ready_pod() && !is_explained)
             .then(|| Reading::new(State::Failing, About::Pods, cause, self.inspection()))
     }
 
@@ -262,7 +263,13 @@ impl Pods<'_> {
                 Some(Advice::ReadSidecarLog(pod.name.clone())),
             ),
             (None, None) if let Some(cause) = self.readers.without_access() => {
-                (on_its_way, cause, Some(Advice::GrantAccess))
+                let mut waiting = facts.inputs.without_access.iter();
+                let lacks_access = waiting.any(|pod| pod.remedy.is_some());
+                (
+                    on_its_way,
+                    cause,
+                    lacks_access.then_some(Advice::GrantAccess),
+                )
             }
             (None, None) if self.readers.are_up_to_date() => (State::Stable, String::new(), None),
             (None, None) => (
