@@ -20,7 +20,8 @@ fn simulate(arguments: &str) -> String {
 #[test]
 fn the_first_seeds_keep_all_promises() {
     // As many as it takes for all of the following to happen. `make soak` runs far more.
-    let summary = simulate("--seeds=180");
+    // A crowd of holders is rare, so its first seed is added on its own.
+    let summary = simulate("--seeds=180") + &simulate("--from 302 --seeds 1");
     // A simulation in which nothing happens keeps all promises too.
     for happened in [
         "switches of files",
