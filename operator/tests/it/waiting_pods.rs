@@ -136,7 +136,7 @@ async fn a_late_pod_without_access_shows_at_once() {
         shop.shows("Ready", NO_ACCESS);
         // The advice is followed, and the sidecar has yet to try again.
         shop.change("web", |spec| {
-            spec["access"]["serviceAccounts"][0] = json!("shop")
+            spec["access"]["serviceAccounts"][0] = json!("shop");
         })
         .await;
         pass(35).await;

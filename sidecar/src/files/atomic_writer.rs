@@ -1,5 +1,5 @@
 //! Keeps the sets of a config's files in a hidden store, and shows the active one to the
-//! application. Both places have [kubelet's layout](super::layout).
+//! application. Both places have kubelet's layout, which `layout.rs` writes.
 //!
 //! ```text
 //! DIR/web/                           a copy of the active set, and nothing else

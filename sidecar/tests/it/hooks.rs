@@ -362,12 +362,12 @@ async fn a_signal_reaches_every_process_of_the_name() {
 }
 
 /// A program that renames itself, and lives until its input ends.
-const RENAMED: &str = r#"#!/bin/sh
+const RENAMED: &str = r"#!/bin/sh
 printf MainThread >/proc/$$/comm
 [ $1 = deaf ] || trap 'said=reloaded' USR1
 echo; read -r line
 echo ${said:-undisturbed}
-"#;
+";
 
 #[tokio::test]
 async fn a_signal_finds_a_renamed_program_by_its_script() {
