@@ -95,7 +95,7 @@ fn read_set(directory: &Path) -> Result<i64, String> {
 /// Publishes while a reader reads all the time, and returns how many sets it saw. Each set gets
 /// time to be read, so every one must be seen.
 fn hammer(publish: impl Fn(&AtomicWriter<RealDisk>, i64)) -> Result<usize, String> {
-    let home = tempfile::tempdir().unwrap();
+    let home = tempfile::tempdir_in("/dev/shm").unwrap();
     let writer = AtomicWriter::new(RealDisk, home.path().join("web"));
     atomically(&writer, 1);
     let (publishers, reads) = (Arc::new(()), AtomicUsize::new(0));
