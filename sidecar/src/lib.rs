@@ -157,6 +157,7 @@ pub async fn run(
     shutdown: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
     options.pins = pins::read(&options.pod_annotations)?;
+    options.watches_files = pins::watches_files(&options.pod_annotations);
     let shared = Arc::new(Shared::new(options, Arc::new(Boottime)));
     let address = listener.local_addr()?;
     let (pod, uid) = (&shared.options.pod_name, &shared.options.pod_uid);

@@ -184,6 +184,10 @@ pub struct Options {
     #[arg(skip)]
     pub pins: BTreeMap<String, i64>,
 
+    /// Whether that file says that the application watches its files.
+    #[arg(skip)]
+    pub watches_files: bool,
+
     /// Format of log lines. The environment variable RUST_LOG sets the level.
     #[arg(long, env = "QUORATE_LOG_FORMAT", default_value = "text")]
     pub log_format: LogFormat,

@@ -1,4 +1,5 @@
-//! Reads the revisions that this pod is pinned to, from its annotations.
+//! Reads the revisions that this pod is pinned to, and whether it watches its files, from its
+//! annotations.
 //!
 //! They come from a file of the downward API, since a restart changes nothing of a pod template but
 //! an annotation, also in manifests that were injected ahead.
@@ -17,6 +18,13 @@ pub fn read(path: &Path) -> anyhow::Result<BTreeMap<String, i64>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(BTreeMap::new()),
         text => parse(&text.with_context(|| format!("cannot read {}", path.display()))?),
     }
+}
+
+/// Whether the pod says that its application watches its files.
+pub fn watches_files(path: &Path) -> bool {
+    let text = fs::read_to_string(path).unwrap_or_default();
+    text.lines()
+        .any(|line| line == r#"quorate.io/watches-files="true""#)
 }
 
 /// Parses lines of the form `KEY="VALUE"`, in which kubelet has escaped all line breaks.

@@ -6,12 +6,17 @@ mod trials;
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use jiff::Timestamp;
 use quorate_crds::{ContentRef, Freshness, head::Head};
 use quorate_telemetry::Category;
-use tokio::{sync::watch, task::spawn_blocking};
+use tokio::{
+    sync::watch,
+    task::spawn_blocking,
+    time::{Instant, sleep_until},
+};
 
 use self::trials::{RECORD, Record, Stored};
 use crate::{
@@ -30,6 +35,10 @@ const FRESHNESS: &str = "..freshness";
 /// makes the check hang or crash: waiting forever would leave it published while no pod applies it.
 /// Fewer times prove nothing, as the check may have been slow or restarted.
 const MAX_UNANSWERED: u32 = 3;
+
+/// The least time between two switches in a pod that watches its files. kubelet never switches in
+/// quick succession, and chokidar drops a change that follows another within 50 ms.
+const SWITCH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The result of checking content.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,6 +94,8 @@ pub struct ContentManager<D> {
     active: Option<FileSet>,
     /// When this process switched to the active set.
     applied_at: Option<Timestamp>,
+    /// When the next switch may happen, in a pod that watches its files.
+    next_switch: Option<Instant>,
     trial: Option<(Trial, Stored)>,
     record: Record,
     reloads: watch::Receiver<Reloads>,
@@ -113,6 +124,7 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             .take_if(|old| writer.verified_in(&old.folder).is_none());
         Self {
             applied_at: None,
+            next_switch: None,
             trial: None,
             record,
             reloads: shared.reloads.subscribe(),
@@ -506,6 +518,7 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         set: FileSet,
         mut kept: Vec<PathBuf>,
     ) -> Result<(), String> {
+        self.let_watchers_catch_up().await;
         // Before the switch, so that no command is given a folder that is being removed.
         self.show_to_companion(&folder);
         kept.extend(self.needed_folders());
@@ -513,12 +526,23 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         let switched = self
             .on_disk(move || writer.activate(&folder, &set, &kept))
             .await;
+        let is_watched = self.shared.options.watches_files;
+        self.next_switch = is_watched.then(|| Instant::now() + SWITCH_INTERVAL);
         if switched.is_err() {
             // Either set may be active: read the disk.
             self.active = None;
             self.recover().await;
         }
         switched
+    }
+
+    /// Waits until the next switch may happen. Returns whether that took time.
+    pub(crate) async fn let_watchers_catch_up(&mut self) -> bool {
+        let Some(due) = self.next_switch.take().filter(|due| *due > Instant::now()) else {
+            return false;
+        };
+        sleep_until(due).await;
+        true
     }
 
     fn show_to_companion(&self, folder: &Path) {

@@ -7,14 +7,14 @@
 //! older revision than a read did: only another quorum read may take the pod back to an older one.
 
 use std::{
-    future,
+    future, iter,
     ops::ControlFlow::{self, Break, Continue},
-    pin::pin,
+    pin::{Pin, pin},
     sync::Arc,
     time::Duration,
 };
 
-use futures::{StreamExt, future::OptionFuture};
+use futures::{FutureExt, Stream, StreamExt, future::OptionFuture, stream::Peekable};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{
@@ -311,7 +311,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         let events = self
             .call(&name, self.secrets.api.watch(&params, version))
             .await?;
-        let mut events = pin!(events);
+        let mut events = pin!(events.peekable());
         let mut last_event = Instant::now();
         let (mut last_read, mut event_due) = (None, None);
         while !self.is_done() {
@@ -361,7 +361,10 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             };
             last_event = Instant::now();
             match event {
-                Some(Ok(WatchEvent::Added(secret) | WatchEvent::Modified(secret))) => {
+                Some(Ok(WatchEvent::Added(mut secret) | WatchEvent::Modified(mut secret))) => {
+                    if self.content.let_watchers_catch_up().await {
+                        secret = newest_waiting(events.as_mut()).unwrap_or(secret);
+                    }
                     (last_read, event_due) = (None, None);
                     let Some(head) = self.verify(&secret) else {
                         continue;
@@ -583,6 +586,20 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         ));
         None
     }
+}
+
+/// Takes the changes that have arrived already, and returns the last. Otherwise a pod that pauses
+/// between its switches would fall ever further behind.
+fn newest_waiting<S>(mut events: Pin<&mut Peekable<S>>) -> Option<Secret>
+where
+    S: Stream<Item = kube::Result<WatchEvent<Secret>>>,
+{
+    let is_change = |event: &S::Item| matches!(event, Ok(WatchEvent::Modified(_)));
+    let next = || match events.as_mut().next_if(is_change).now_or_never()?? {
+        Ok(WatchEvent::Modified(secret)) => Some(secret),
+        _ => None,
+    };
+    iter::from_fn(next).last()
 }
 
 /// The resource version as a number: the versions of one object rise.

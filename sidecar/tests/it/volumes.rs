@@ -4,6 +4,7 @@ use std::{
     fs,
     os::unix::fs::{MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use clap::Parser;
@@ -13,9 +14,12 @@ use quorate_crds::{
     head::{Bundle, BundleFile, Head},
 };
 use quorate_sidecar::options::Options;
-use tokio::process::Command;
+use tokio::{
+    process::Command,
+    time::{Instant, sleep},
+};
 
-use crate::support::test_env::{Pod, Server, with_rollout};
+use crate::support::test_env::{Pod, Server, content, with_rollout};
 
 fn head(revision: i64, files: &[(&str, &str)]) -> Head {
     let mut bundle = Bundle::default();
@@ -147,6 +151,29 @@ async fn a_reader_that_walks_finds_one_revision() {
         all.contains("proposed") && !all.contains("withdrawn"),
         "{all}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_that_watches_gets_no_switches_in_a_row() {
+    // The pod that does not watch is the control.
+    for (annotations, least_gap) in [("watches-files", 250), ("none", 20)] {
+        let pod = Pod::web(
+            &Server::default(),
+            &[&format!("--pod-annotations={annotations}")],
+        );
+        let (began, mut seen) = (Instant::now(), Vec::new());
+        for tick in 0..130 {
+            if tick % 2 == 0 && tick < 100 {
+                pod.server.publish(&content(tick / 2 + 1));
+            }
+            sleep(Duration::from_millis(10)).await;
+            seen.push((pod.text(), began.elapsed().as_millis()));
+        }
+        seen.dedup_by_key(|(text, _)| text.clone());
+        let gaps = seen.windows(2).map(|pair| pair[1].1 - pair[0].1);
+        assert!(gaps.min().unwrap().abs_diff(least_gap) <= 10, "{seen:?}");
+        assert_eq!(pod.text(), "50", "{seen:?}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

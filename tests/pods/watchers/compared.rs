@@ -150,6 +150,23 @@ impl Comparison<'_> {
         }
     }
 
+    /// Gives the config two values in a row, of which the plain volume gets only the second.
+    async fn change_twice(&self, first: &str, second: &str) {
+        self.mount(&files(second, true)).await;
+        let path = format!(
+            "/api/v1/namespaces/{}/configmaps/source",
+            self.app.namespace
+        );
+        let write = |value| {
+            self.app
+                .cluster
+                .merge(&path, &json!({"data": files(value, true)}))
+                .unwrap()
+        };
+        self.all_see(second, async || drop([first, second].map(write)))
+            .await;
+    }
+
     /// Has the pod vote on a revision that is never published, and then replaces that by `value`.
     async fn change_past_a_candidate(&self, value: &str) {
         let app = &self.app;
@@ -232,7 +249,11 @@ async fn start<'a>(
     let recursive = watchers.iter().filter(|watcher| watcher.is_recursive);
     let controls = recursive.map(|watcher| watcher.container(("store", STORE)));
     // Without an fsGroup, the plain volume is as in a pod without a sidecar.
-    let pod = app.start("watchers", &[("group-as", "supplementalGroups")], |spec| {
+    let annotations = [
+        ("group-as", "supplementalGroups"),
+        ("watches-files", "true"),
+    ];
+    let pod = app.start("watchers", &annotations, |spec| {
         spec["containers"] = compared.chain(controls).collect();
         spec["volumes"] = json!([{"name": "map", "configMap": {"name": "plain"}}]);
     });
@@ -258,7 +279,8 @@ async fn compare(cluster: &Cluster, namespace: &str, watchers: &[Watcher]) {
     for watcher in watchers.iter().filter(|watcher| watcher.sees_added_files) {
         comparison.until_logged(watcher, "config", ADDED).await;
     }
-    comparison.change_past_a_candidate("6").await;
+    comparison.change_twice("6", "7").await;
+    comparison.change_past_a_candidate("8").await;
 
     comparison.mount(&files("4", false)).await;
     let pin = json!({"pin": {"revision": fourth}});

@@ -213,7 +213,8 @@ impl Pod {
 
     fn begin(server: &Server, directory: Arc<tempfile::TempDir>, arguments: Vec<String>) -> Self {
         let given: Vec<&str> = arguments.iter().map(String::as_str).collect();
-        let options = options(directory.path(), &given);
+        let mut options = options(directory.path(), &given);
+        options.watches_files = given.contains(&"--pod-annotations=watches-files");
         let shared = Arc::new(Shared::new(options, Arc::new(Virtual::default())));
         let mut tasks = JoinSet::new();
         let context = ConfigContext {
