@@ -45,7 +45,7 @@ pub type Object = Map<String, Value>;
     validation = Rule::new("has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.gates) || self.spec.rollout.strategy == 'Canary' || has(self.spec.rollout.bakeTime)").message("gates require strategy Canary, or a bakeTime in which they are checked").field_path(".spec.rollout"),
     validation = Rule::new("!has(self.spec.compression) || !has(self.spec.agreement)").message("spec.compression cannot be combined with spec.agreement: clusters exchange at most 1 MiB"),
     validation = Rule::new("!(has(self.spec.layers) && self.spec.layers.exists(l, has(l.independent) && l.independent) || has(self.spec.filesFrom) && self.spec.filesFrom.exists(f, has(f.independent) && f.independent)) || !has(self.spec.agreement) && (!has(self.spec.layers) || self.spec.layers.all(l, !has(l.configRef) || has(l.configRef.file)))").message("a config with an independent source stores what its sources had, so it cannot have spec.agreement, and each configRef needs a file"),
-    validation = Rule::new("has(self.spec.selector) || has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.strategy) || self.spec.rollout.strategy == 'Immediate'").message("Quorum and Canary need spec.selector, which selects the pods that vote").field_path(".spec.rollout.strategy")
+    validation = Rule::new("has(self.spec.selector) || has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.strategy) || self.spec.rollout.strategy != 'Quorum'").message("Quorum needs spec.selector, which selects the pods that vote").field_path(".spec.rollout.strategy")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct DistributedConfigSpec {
@@ -170,6 +170,13 @@ impl DistributedConfigSpec {
             Some(choice) => choice == crate::Accidents::Hold,
             None => self.workload.is_some(),
         }
+    }
+
+    /// Whether pods are meant to try each change, so that none passes while there is no pod.
+    #[must_use]
+    pub fn expects_pods(&self) -> bool {
+        let strategy = self.rollout.as_ref().map(|rollout| rollout.strategy);
+        self.selects_pods() || strategy == Some(crate::Strategy::Canary)
     }
 
     /// Whether the config knows its pods without their reports, by a selector or a workload.

@@ -50,7 +50,7 @@ pub struct HealthState {
     /// The Secrets that were written while a release was stalled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rotation: Option<Box<Rotation>>,
-    /// How the containers of a protected workload ended before its last change.
+    /// How the containers ended before the last change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub usual_exits: Vec<UsualExit>,
     /// The digests of the gates that its pods have ever passed.
@@ -80,6 +80,21 @@ pub struct HealthState {
     /// The pin that such a config has carried out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pin: Option<Box<AppliedPin>>,
+    /// The canary pods of a candidate that newer content has replaced, and when their step began.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub interrupted: Option<PodSet>,
+    /// The last step whose bake time was cut short, because its candidate cured failing pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cure: Option<Cure>,
+}
+
+/// A canary step in which a candidate has cured failing pods.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cure {
+    /// The candidate's revision.
+    pub revision: i64,
+    /// The index of the step, from 0.
+    pub step: usize,
 }
 
 /// A trial for which other configs may wait.
@@ -278,6 +293,32 @@ pub struct RejectedContent {
     /// How often it has returned as [`ContentStanding::Excused`].
     #[serde(default, skip_serializing_if = "is_zero")]
     pub excuses: u8,
+    /// Why the change may not have been the cause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<Doubt>,
+    /// When it was first rolled back, if it differs only in independent values. Such a value may
+    /// become valid later, so it is offered again.
+    #[serde(
+        default,
+        rename = "offeredSince",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub offered_since: Option<Timestamp>,
+    /// The [`pod_id`] of a pod that has refused it, which gets those offers.
+    #[serde(default, rename = "refusedBy", skip_serializing_if = "Option::is_none")]
+    pub refused_by: Option<String>,
+}
+
+/// Why the failure of a pod may say nothing about a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Doubt {
+    /// The pod was broken before it got the change, and perhaps no files could have cured it.
+    BrokenBefore,
+    /// Its reload hook refused the old files too, as it would in an outage.
+    OldFilesRefused,
+    /// Another version of the operator has recorded a doubt that this one cannot tell.
+    #[serde(other)]
+    Unknown,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde's signature")]

@@ -106,6 +106,7 @@ pub struct ConfigReplicaSpec {
 
     /// What the sidecar can do that older ones cannot. gzip: it reads compressed files.
     /// subscriber: a program has accepted the pod's files through the local API, or is being asked.
+    /// hookWorked: the hook behind reloadError has succeeded earlier.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(max = 63)), extend("x-kubernetes-list-type" = "atomic"))]
     pub features: Vec<String>,
@@ -158,6 +159,9 @@ impl ConfigReplica {
     /// The item by which it says that a program has accepted the pod's files through the local API,
     /// or that the pod waits for that answer.
     pub const SUBSCRIBER: &str = "subscriber";
+
+    /// The item by which it says that the hook behind `reloadError` has succeeded earlier.
+    pub const HOOK_WORKED: &str = "hookWorked";
 
     /// Returns the name of a pod's ConfigReplica. An admission policy computes the same name, so
     /// that no pod can take that of another.

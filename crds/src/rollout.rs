@@ -17,6 +17,7 @@ use crate::{
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("!has(self.quorum) || self.strategy == 'Quorum'").message("quorum requires strategy Quorum"))]
 #[x_kube(validation = Rule::new("!has(self.steps) || self.strategy == 'Canary'").message("steps require strategy Canary"))]
+#[x_kube(validation = Rule::new("!has(self.stepBakeTime) || self.strategy == 'Canary' && !has(self.steps)").message("stepBakeTime is for a Canary without steps: give each step its own bakeTime"))]
 #[x_kube(validation = Rule::new("!has(self.onChange) || self.strategy != 'Immediate'").message("onChange requires strategy Quorum or Canary"))]
 pub struct Rollout {
     /// Immediate (the default): every pod gets a new revision at once, and too many rejections roll
@@ -31,11 +32,15 @@ pub struct Rollout {
     pub quorum: Option<Quorum>,
 
     /// Canary: how many pods have the candidate in each step, in increasing order. After the last
-    /// step, all pods get it. Without steps, one pod and then half of them run it for a minute
-    /// each, under a podsReady gate.
+    /// step, all pods get it. Without steps, one pod and then half of them run it for
+    /// stepBakeTime each, under a podsReady gate and a comparison of their error rates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 20), extend("x-kubernetes-list-type" = "atomic"))]
     pub steps: Vec<Step>,
+
+    /// Canary: how long each of the default steps bakes. A duration such as 5m; by default 1m.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step_bake_time: Option<Span>,
 
     /// How long a revision is observed after it is published to all pods, and its workloads have
     /// restarted. A failing gate restores the last good content. The config is ready only after
@@ -80,15 +85,21 @@ impl Rollout {
     /// The name of the gate that a Canary without steps gets. The schema denies it to users.
     pub const DEFAULT_GATE: &str = "podsReady";
 
+    /// Whether this is a Canary without steps of its own.
+    #[must_use]
+    pub fn has_default_steps(&self) -> bool {
+        self.strategy == Strategy::Canary && self.steps.is_empty()
+    }
+
     /// Returns the rules that apply: a Canary without steps gets the default steps and gate.
     #[must_use]
     pub fn with_defaults(&self) -> Cow<'_, Self> {
-        if self.strategy != Strategy::Canary || !self.steps.is_empty() {
+        if !self.has_default_steps() {
             return Cow::Borrowed(self);
         }
         let step = |pods| Step {
             pods: Some(pods),
-            bake_time: Some(Span::of_seconds(60)),
+            bake_time: Some(self.step_bake_time.unwrap_or(Span::of_seconds(60))),
             ..Step::default()
         };
         let mut rules = self.clone();
@@ -148,7 +159,7 @@ impl Rollout {
     pub fn problems(&self, has_selector: bool) -> Vec<RolloutProblem> {
         let mut problems = Vec::new();
         let counted = self.strategy != Strategy::Immediate;
-        if counted && !has_selector {
+        if self.strategy == Strategy::Quorum && !has_selector {
             let reason = format!(
                 "{} needs spec.selector, which selects the pods that vote",
                 self.strategy

@@ -545,7 +545,7 @@ mod tests {
                 "no selector",
                 format!("{FILES}  layers:\n{BASE}  rollout:\n    strategy: Quorum\n"),
                 "",
-                &["web.yaml:13:5: spec.rollout.strategy: Quorum and Canary need spec.selector"],
+                &["web.yaml:13:5: spec.rollout.strategy: Quorum needs spec.selector"],
             ),
             (
                 "no object",

@@ -410,7 +410,7 @@ mod tests {
         let found = violations(&format!(
             "{{{LAYERS}, files: [{{path: a}}], rollout: {{strategy: Quorum}}}}"
         ));
-        let reason = "Quorum and Canary need spec.selector, which selects the pods that vote";
+        let reason = "Quorum needs spec.selector, which selects the pods that vote";
         assert_eq!(found, [format!("spec.rollout.strategy: {reason}")]);
     }
 

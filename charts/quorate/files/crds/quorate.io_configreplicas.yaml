@@ -73,6 +73,7 @@ spec:
                 description: |-
                   What the sidecar can do that older ones cannot. gzip: it reads compressed files.
                   subscriber: a program has accepted the pod's files through the local API, or is being asked.
+                  hookWorked: the hook behind reloadError has succeeded earlier.
                 items:
                   maxLength: 63
                   type: string

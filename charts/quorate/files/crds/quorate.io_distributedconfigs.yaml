@@ -1096,11 +1096,16 @@ spec:
                     minimum: 1.0
                     pattern: ^(Majority|All|[1-9][0-9]{0,5}|[1-9][0-9]?%|100%)$
                     x-kubernetes-int-or-string: true
+                  stepBakeTime:
+                    description: 'Canary: how long each of the default steps bakes. A duration such as 5m; by default 1m.'
+                    maxLength: 32
+                    pattern: ^([0-9]{1,6}[hms]){1,3}$
+                    type: string
                   steps:
                     description: |-
                       Canary: how many pods have the candidate in each step, in increasing order. After the last
-                      step, all pods get it. Without steps, one pod and then half of them run it for a minute
-                      each, under a podsReady gate.
+                      step, all pods get it. Without steps, one pod and then half of them run it for
+                      stepBakeTime each, under a podsReady gate and a comparison of their error rates.
                     items:
                       description: One step of a Canary.
                       properties:
@@ -1220,6 +1225,8 @@ spec:
                   rule: '!has(self.quorum) || self.strategy == ''Quorum'''
                 - message: steps require strategy Canary
                   rule: '!has(self.steps) || self.strategy == ''Canary'''
+                - message: 'stepBakeTime is for a Canary without steps: give each step its own bakeTime'
+                  rule: '!has(self.stepBakeTime) || self.strategy == ''Canary'' && !has(self.steps)'
                 - message: onChange requires strategy Quorum or Canary
                   rule: '!has(self.onChange) || self.strategy != ''Immediate'''
                 - message: 'progressDeadline replaces the deprecated deadline: set only progressDeadline'
@@ -2821,8 +2828,8 @@ spec:
         - message: a config with an independent source stores what its sources had, so it cannot have spec.agreement, and each configRef needs a file
           rule: '!(has(self.spec.layers) && self.spec.layers.exists(l, has(l.independent) && l.independent) || has(self.spec.filesFrom) && self.spec.filesFrom.exists(f, has(f.independent) && f.independent)) || !has(self.spec.agreement) && (!has(self.spec.layers) || self.spec.layers.all(l, !has(l.configRef) || has(l.configRef.file)))'
         - fieldPath: .spec.rollout.strategy
-          message: Quorum and Canary need spec.selector, which selects the pods that vote
-          rule: has(self.spec.selector) || has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.strategy) || self.spec.rollout.strategy == 'Immediate'
+          message: Quorum needs spec.selector, which selects the pods that vote
+          rule: has(self.spec.selector) || has(self.spec.workload) || !has(self.spec.rollout) || !has(self.spec.rollout.strategy) || self.spec.rollout.strategy != 'Quorum'
     served: true
     storage: true
     subresources:
