@@ -352,6 +352,7 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         }
         let result = self.prepare(content, head, candidate).await?;
         if result == CheckResult::Accepted {
+            self.test_hooks().await;
             self.activate(content).await?;
             let delay = Timestamp::now()
                 .duration_since(head.decided_at)

@@ -29,6 +29,7 @@ use crate::{
         self, Check, HookError, HookPayload,
         post::TimeLimits,
         reload_hook::{Action, ReloadHook},
+        reloads::Reloads,
         trial::{Outcome, Phase},
     },
     options::{NotifyFailure, Options},
@@ -107,6 +108,11 @@ impl LimitedHook {
             Hook::Own(hook) | Hook::OfCompanion(hook, _) => Some(hook),
             Hook::Function(_) | Hook::Subscribers => None,
         }
+    }
+
+    /// Whether a change of this file is a reason to call the hook.
+    pub(crate) fn selects(&self, config: &str, path: &str) -> bool {
+        self.written().is_none_or(|hook| hook.selects(config, path))
     }
 
     /// Whether the hook stands for the programs that follow a config through the local API.
@@ -206,11 +212,51 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
                 wait_until(Instant::now() + self.delay()).await;
                 self.deliver(limited, &mut backlog).await?;
                 backlog.changed.clear();
+                self.note_success(index, limited);
                 self.save(&file, backlog.newest.clone()).await;
                 self.record(&backlog, Outcome::Done, None);
             }
-            backlog.active.changed().await.ok()?;
+            self.wait_for_change(limited, &mut backlog).await?;
         }
+    }
+
+    /// Waits for other files, and meanwhile makes the calls that only test the hook.
+    async fn wait_for_change(&self, limited: &LimitedHook, backlog: &mut Backlog) -> Option<()> {
+        let (mut reloads, index) = (self.shared.reloads.subscribe(), backlog.hook);
+        let is_wanted = |all: &Reloads| {
+            all.get(&self.config)
+                .is_some_and(|own| own.to_test.contains(&index))
+        };
+        loop {
+            tokio::select! {
+            biased;
+            changed = backlog.active.changed() => return changed.ok(),
+            wanted = async { reloads.wait_for(is_wanted).await.map(drop) } => wanted.ok()?,
+            }
+            // The call for the new files follows at once, so this one does not count for the rate
+            // limit.
+            let turn = limited.turn(Duration::ZERO).await;
+            let result = tokio::select! {
+            biased;
+            result = self.call(&limited.hook, backlog) => result,
+            error = self.supervise(limited, backlog) => Err(error),
+            };
+            drop(turn);
+            if result.is_ok() {
+                self.note_success(index, limited);
+            }
+            self.shared.reloads.send_modify(|reloads| {
+                reloads.of(&self.config).to_test.remove(&index);
+            });
+        }
+    }
+
+    /// Records that a hook works. Subscribers come and go, so their answers prove nothing of the
+    /// next.
+    fn note_success(&self, index: usize, limited: &LimitedHook) {
+        self.shared.reloads.send_if_modified(|reloads| {
+            !limited.is_subscribers() && reloads.of(&self.config).have_worked.insert(index)
+        });
     }
 
     fn phase(&self) -> Option<Phase> {
@@ -227,11 +273,7 @@ impl<D: Disk + Send + Sync + 'static> Notifier<D> {
 
     /// Adds the changes up to the active set.
     fn catch_up(&self, limited: &LimitedHook, backlog: &mut Backlog) {
-        let selects = |path: &String| {
-            limited
-                .written()
-                .is_none_or(|hook| hook.selects(&self.config, path))
-        };
+        let selects = |path: &String| limited.selects(&self.config, path);
         if let Some(active) = backlog.active.borrow_and_update().as_ref() {
             let changed = hooks::changed_paths(&backlog.newest, active).into_iter();
             backlog.changed.extend(changed.filter(selects));

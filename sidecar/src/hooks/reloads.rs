@@ -1,6 +1,6 @@
 //! What the tasks that switch files and those that call reload hooks know of each other.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::trial::{Outcome, Phase};
 
@@ -25,6 +25,10 @@ pub struct ConfigReloads {
     pub outcomes: BTreeMap<usize, Outcome>,
     /// The errors of broken hooks.
     pub errors: BTreeMap<usize, String>,
+    /// The hooks that have succeeded at least once.
+    pub have_worked: BTreeSet<usize>,
+    /// The hooks that are to be called once with the active files, to learn whether they work.
+    pub to_test: BTreeSet<usize>,
     /// How many sets have become active for good.
     pub accepted: u64,
 }

@@ -2,6 +2,9 @@
 //!
 //! One refusal proves nothing, because a wrong address refuses everything. So the hook gets the old
 //! files as a control, and then the new ones once more.
+//!
+//! Some applications keep a bad value, and then refuse the old files as well. So a candidate is
+//! also rejected if its hook has worked before, and now refuses both.
 
 use std::collections::BTreeSet;
 
@@ -33,6 +36,8 @@ pub struct Trial {
     pub phase: Phase,
     /// The hooks whose answer counts.
     pub judges: BTreeSet<usize>,
+    /// Those of them that are known to work, if the new files are a candidate's.
+    pub trusted: BTreeSet<usize>,
 }
 
 /// What a trial does next.
@@ -47,6 +52,8 @@ pub enum Step {
     Accept,
     /// This hook has refused the new files twice, for this reason.
     Reject(usize, String),
+    /// This hook has worked before, and has refused the new files and then the old ones.
+    RejectBoth(usize, String),
 }
 
 impl Trial {
@@ -70,6 +77,9 @@ impl Trial {
             Phase::Control(hook) => match outcome(hook) {
                 None => Step::Wait,
                 Some(Outcome::Done) => Step::Enter(Phase::Second(hook)),
+                Some(Outcome::Refused(reason)) if self.trusted.contains(&hook) => {
+                    Step::RejectBoth(hook, reason)
+                }
                 Some(Outcome::Refused(error)) => Step::Dismiss(hook, Some(error)),
                 Some(Outcome::Unreachable) => Step::Dismiss(hook, None),
             },

@@ -43,6 +43,8 @@ pub struct Delivery {
     pub error: Option<String>,
     /// Whether a program has accepted them through the local API, or the pod waits for its answer.
     pub has_subscriber: bool,
+    /// Whether a hook that fails has succeeded earlier.
+    pub has_hook_worked: bool,
 }
 
 /// Shortens a text to what a `ConfigReplica` may hold.
@@ -83,6 +85,7 @@ impl ReplicaReport {
                 reloading: None,
                 error: None,
                 has_subscriber: false,
+                has_hook_worked: false,
             },
         }
     }
@@ -118,6 +121,10 @@ impl ReplicaReport {
                 reloading: spec.reloading_revision,
                 error: spec.reload_error.clone(),
                 has_subscriber: spec.has_subscriber(),
+                has_hook_worked: spec
+                    .features
+                    .iter()
+                    .any(|name| name == ConfigReplica::HOOK_WORKED),
             },
         }
     }
@@ -208,6 +215,9 @@ impl ReplicaReport {
     ) -> ConfigReplicaSpec {
         let content = self.content.as_ref();
         let mut features = vec![ConfigReplica::GZIP.into()];
+        if self.delivery.has_hook_worked {
+            features.push(ConfigReplica::HOOK_WORKED.into());
+        }
         if self.delivery.has_subscriber {
             features.push(ConfigReplica::SUBSCRIBER.into());
         }

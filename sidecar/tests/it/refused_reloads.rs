@@ -229,6 +229,40 @@ async fn a_hook_that_refuses_everything_is_broken() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_canary_rejects_what_a_working_hook_refuses_together_with_the_old_files() {
+    let works_once: Rule = |_, calls| refuses_if(calls > 0);
+    let pod = Pod::start(&[works_once], &[]).await;
+    pod.propose("two");
+    assert_eq!(pod.after(5).await, "Rejected 2, runs 1, error 500, one");
+    assert_eq!(
+        pod.read()[..3],
+        ["one", "two", "one"],
+        "the first call tests the hook"
+    );
+    assert!(pod.spec("web").features.contains(&"hookWorked".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_hook_that_has_never_worked_stops_no_canary() {
+    let pod = Pod::start(&[BROKEN], &[]).await;
+    pod.propose("two");
+    assert_eq!(pod.after(5).await, "Applied 2, runs 2, error 500, two");
+    assert!(!pod.spec("web").features.contains(&"hookWorked".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_canary_whose_hook_may_refuse_tests_it() {
+    let pod = Pod::start(&[STRICT], &[]).await;
+    pod.publish("web", 2, "two");
+    pod.after(5).await;
+    assert_eq!(pod.read(), ["two"]);
+    let pod = Pod::start(&[STRICT], &["--notify-failure=retry"]).await;
+    pod.propose("two");
+    pod.after(5).await;
+    assert_eq!(pod.read(), ["two"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_broken_hook_does_not_silence_another() {
     let pod = Pod::start(&[BROKEN, STRICT], &[]).await;
     pod.publish("web", 2, "bad");

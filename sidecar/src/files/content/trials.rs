@@ -1,19 +1,21 @@
 //! Carries out a [`Trial`]: keeps the set that the application last accepted, and switches between
 //! that and the new one.
 
-use std::{mem, path::PathBuf, sync::Arc};
+use std::{collections::BTreeSet, mem, path::PathBuf, sync::Arc};
 
 use jiff::Timestamp;
 use quorate_crds::ContentRef;
 use quorate_telemetry::Category;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
 
 use super::{CheckResult, ContentError, ContentManager, is_same, unwritten};
 use crate::{
     files::{atomic_writer::FileSet, disk::Disk},
     hooks::{
+        changed_paths,
         notify::LimitedHook,
-        reloads::ConfigReloads,
+        reloads::{ConfigReloads, Reloads},
         trial::{Phase, Step, Trial},
     },
     report::replica_report::Delivery,
@@ -68,6 +70,12 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         let step = {
             let reloads = self.reloads.borrow();
             let outcome = |hook| reloads.get(&self.config)?.outcomes.get(&hook).cloned();
+            if let Some(own) = reloads
+                .get(&self.config)
+                .filter(|_| new.set.candidate.is_some())
+            {
+                trial.trusted.clone_from(&own.have_worked);
+            }
             trial.next(outcome, reloads.others_are_tried(&self.config))
         };
         let (old, new) = (old.clone(), new.clone());
@@ -104,29 +112,80 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
                 self.save_record().await;
                 self.clean().await;
             }
-            Step::Reject(hook, reason) => {
-                self.fall_back(old).await?;
-                tracing::warn!(
-                    config = self.config,
-                    revision = new.set.revision,
-                    "rejected by the application; the previous files are back: {reason}"
-                );
-                let Record {
-                    refused,
-                    by_subscriber,
-                    ..
-                } = &mut self.record;
-                by_subscriber.retain(|one| refused.iter().any(|(other, _)| one == other));
-                let hook = self.shared.reload_hooks.get(hook);
-                if hook.is_some_and(LimitedHook::is_subscribers) {
-                    by_subscriber.push(content_of(&new.set));
-                }
-                refused.push((content_of(&new.set), reason));
-                self.save_record().await;
-                return Ok(true);
+            Step::Reject(hook, reason) => return self.reject((old, &new.set), hook, reason).await,
+            Step::RejectBoth(hook, error) => {
+                let reason = format!("{error}, and then refused the previous files too");
+                self.share(|own| drop(own.errors.insert(hook, error)));
+                return self.reject((old, &new.set), hook, reason).await;
             }
         }
         Ok(has_forgotten)
+    }
+
+    /// Returns to the old set, and records that a hook has refused the new one.
+    async fn reject(
+        &mut self,
+        (old, new): (Stored, &FileSet),
+        hook: usize,
+        reason: String,
+    ) -> Result<bool, ContentError> {
+        self.fall_back(old).await?;
+        tracing::warn!(
+            config = self.config,
+            revision = new.revision,
+            "rejected by the application; the previous files are back: {reason}"
+        );
+        let Record {
+            refused,
+            by_subscriber,
+            ..
+        } = &mut self.record;
+        by_subscriber.retain(|one| refused.iter().any(|(other, _)| one == other));
+        let hook = self.shared.reload_hooks.get(hook);
+        if hook.is_some_and(LimitedHook::is_subscribers) {
+            by_subscriber.push(content_of(new));
+        }
+        refused.push((content_of(new), reason));
+        self.save_record().await;
+        Ok(true)
+    }
+
+    /// Calls the hooks that will judge the staged candidate once with the active files, unless they
+    /// have run before. Otherwise a refusal of both sets could not be told from a hook that is
+    /// broken.
+    pub(super) async fn test_hooks(&mut self) {
+        let Some((active, staged)) = self.active.as_ref().zip(self.staged.as_ref()) else {
+            return;
+        };
+        if staged.set.candidate.is_none() || self.trial.is_some() {
+            return;
+        }
+        let changed = changed_paths(active, &staged.set);
+        let mut hooks = self.shared.judges(&self.config);
+        hooks.retain(|index| {
+            let hook = self.shared.reload_hooks.get(*index);
+            hook.is_some_and(|hook| {
+                !hook.is_subscribers()
+                    && changed.iter().any(|path| hook.selects(&self.config, path))
+            })
+        });
+        self.share(|own| {
+            hooks.retain(|hook| !own.have_worked.contains(hook) && !own.errors.contains_key(hook));
+            own.to_test = hooks;
+        });
+        let mut reloads = self.shared.reloads.subscribe();
+        let have_answered = |all: &Reloads| {
+            all.get(&self.config)
+                .is_none_or(|own| own.to_test.is_empty())
+        };
+        // A slow reload goes on meanwhile, and its success counts whenever it comes.
+        let _ = timeout(
+            self.shared.options.check_timeout(),
+            reloads.wait_for(have_answered),
+        )
+        .await
+        .map(drop);
+        self.share(|own| own.to_test.clear());
     }
 
     /// Why the application refused this content.
@@ -148,17 +207,21 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         let fallback = fallback.filter(|_| self.trial.is_some() && !self.record.is_counted);
         let first_error = |own: &ConfigReloads| own.errors.values().next().cloned();
         let subscribers = self.shared.events.subscribers();
-        let delivery = Delivery {
-            applied_at: self.applied_at,
-            reloading: fallback.and(active),
-            error: self
-                .reloads
-                .borrow()
-                .get(&self.config)
-                .and_then(first_error),
-            has_subscriber: subscribers.is_accepted(&self.config)
-                || fallback.is_some() && subscribers.is_followed(&self.config),
-        };
+        let delivery =
+            Delivery {
+                applied_at: self.applied_at,
+                reloading: fallback.and(active),
+                error: self
+                    .reloads
+                    .borrow()
+                    .get(&self.config)
+                    .and_then(first_error),
+                has_hook_worked: self.reloads.borrow().get(&self.config).is_some_and(|own| {
+                    own.errors.keys().any(|hook| own.have_worked.contains(hook))
+                }),
+                has_subscriber: subscribers.is_accepted(&self.config)
+                    || fallback.is_some() && subscribers.is_followed(&self.config),
+            };
         (fallback.map(|old| old.set.revision).or(active), delivery)
     }
 
@@ -180,7 +243,14 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
         self.trial = self.record.fallback.as_ref().and_then(|_| {
             let (phase, judges) = (Phase::First, self.shared.judges(&self.config));
             let (folder, set) = (self.writer.active_folder()?, set.clone());
-            Some((Trial { phase, judges }, Stored { folder, set }))
+            Some((
+                Trial {
+                    phase,
+                    judges,
+                    trusted: BTreeSet::new(),
+                },
+                Stored { folder, set },
+            ))
         });
     }
 
