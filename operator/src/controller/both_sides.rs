@@ -1,9 +1,9 @@
-//! Has a gate ask the old pods of a protected workload beside its new ones.
+//! Has a gate ask the pods with a change, and the pods without it at the same moment.
 
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_crds::{Gate, Rollout, head::Head};
+use quorate_crds::{Gate, RollbackCause, Rollout, Span, head::Head};
 
 use super::gates::{check, concerned, subject, warm_up};
 use crate::{
@@ -11,10 +11,15 @@ use crate::{
     decide::{
         delivery::rotation,
         facts::{PinnedPod, RolloutInputs, Times},
-        pods::{self, OldSide},
-        verdict::baseline::{Answers, digest},
+        pods::{self, Baseline, Exposure, Groups, OldSide},
+        verdict::{
+            baseline::{Answers, digest},
+            gates_after_rollback::open_rollback,
+            implied_gates::is_required,
+        },
     },
-    gates::{Check, GateError, Pods, Subject},
+    gates::{Check, GateError, Pods, Readings, Subject},
+    store::Pod,
 };
 
 /// The most old pods that are asked. One that passes is enough.
@@ -29,87 +34,109 @@ enum OldAnswer {
 }
 
 /// What one check needs to know of a trial.
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct BothSides {
-    /// The ready pods whose pod spec has worked with their content.
+    /// The new pods to ask, and the baseline of a comparison.
+    pods: Pods,
+    /// The old pods to ask: ready ones, whose content is known to work.
     old: Vec<Subject>,
-    has_new_pod: bool,
+    /// Whether the gate can say anything about a change now.
+    has_new_side: bool,
     has_just_asked_them: bool,
     has_ever_passed: bool,
+    /// Whether a wrong answer about the old pods may be an echo of the change that was rolled back.
+    may_echo: bool,
+    is_protected: bool,
     /// The circumstances, without any answer.
     answers: Answers,
 }
 
 impl BothSides {
-    /// Returns `None` without a protected workload.
-    pub fn of(
-        gate: &Gate,
-        (rollout, head): (&Rollout, &Head),
-        inputs: &RolloutInputs,
-    ) -> Option<Self> {
-        let (workload, state) = (inputs.workload.as_ref()?, &head.rollout_state);
-        let (is_baking, new) = (state.baking_since.is_some(), pods::started(head, inputs));
+    pub fn of(gate: &Gate, (rollout, head): (&Rollout, &Head), inputs: &RolloutInputs) -> Self {
+        let (state, rollback) = (&head.rollout_state, open_rollback(head, inputs));
+        let mut groups = Groups::of(head, inputs);
+        if rollback.is_some() {
+            groups.old = groups.new.drain(..).map(|exposure| exposure.pod).collect();
+        }
+        let (is_trial, is_protected) = (groups.began.is_some(), inputs.workload.is_some());
         // A gate that names no pod speaks of the old ones only while they are alone.
-        let can_tell_them = gate.needs_pods() || !is_baking || new.is_empty();
-        let is_old = |pinned: &&PinnedPod| {
-            can_tell_them
-                && pinned.pod.ready
-                && pinned.has(head) != is_baking
-                && (is_baking || pinned.is_current)
-                && inputs.is_proven(pinned, head)
-        };
-        let old =
-            rotation::witnesses(head, inputs.staying_pinned().filter(is_old)).take(MAX_OLD_PODS);
-        let waits = workload.wait.is_some_and(|wait| wait.seconds > 0);
+        let can_tell_them =
+            gate.needs_pods() || !is_trial || (is_protected && groups.new.is_empty());
+        let old = controls(&groups, head, inputs)
+            .into_iter()
+            .filter(|_| can_tell_them);
+        let wait = inputs.workload.as_ref().and_then(|workload| workload.wait);
+        let waits = state.rollout.is_some() || wait.is_some_and(|wait| wait.seconds > 0);
         let last = inputs.gates.get(&gate.name).and_then(|state| state.old);
-        let age = (state.baking_since).map(|since| inputs.seconds_since(since).cast_signed());
+        let age = (groups.began).map(|since| inputs.seconds_since(since).cast_signed());
         let lately = inputs.now.as_second() - warm_up(rollout).as_secs().cast_signed();
-        let young = new.iter().filter(|new| {
+        let young = groups.new.iter().filter(|new| {
             let start = new.pod.health.start;
             start.has_several_containers && start.ready.is_some_and(|ready| ready.seen_at > lately)
         });
-        Some(Self {
-            old: old.map(|pinned| subject(&pinned.pod)).collect(),
-            has_new_pod: is_baking && pods::working_times(head, inputs).next().is_some(),
+        let is_required = is_required(gate, inputs);
+        let pods = Pods {
+            is_required,
+            ..subjects(&groups, (rollout, head), inputs)
+        };
+        let lacks_pods = gate.needs_pods() && pods.changed.is_empty();
+        let has_no_working_pod = is_protected && pods::working_times(head, inputs).next().is_none();
+        Self {
+            pods: concerned(gate, pods),
+            old: old.take(MAX_OLD_PODS).map(subject).collect(),
+            has_new_side: is_trial && !lacks_pods && !has_no_working_pod,
             has_just_asked_them: last
                 .is_some_and(|last| inputs.seconds_since(last.at) < gate.interval().seconds()),
             has_ever_passed: state.health.passed_gates.contains(&digest(gate)),
+            // A query may look back for minutes.
+            may_echo: gate.prometheus.is_some()
+                && rollback.is_some_and(|rejected| rejected.cause == Some(RollbackCause::Gate)),
+            is_protected,
             answers: Answers {
                 digest: digest(gate),
-                // Any other workload goes on replacing pods meanwhile.
+                // Without a wait, the change goes on to other pods meanwhile.
                 patience: if waits {
                     Times::SILENCE
                 } else {
                     Times::REPORT_LAG
                 },
-                are_old_pods_down: is_baking && OldSide::of(rollout, head, inputs).has_gone_down(),
+                are_old_pods_down: is_trial
+                    && OldSide::of(&groups, (rollout, head), inputs).has_gone_down(),
                 has_failed_before: state.health.failing_gates.contains(&gate.name),
+                is_required,
                 is_first_look: !gate.compares() && age.is_some_and(|age| age < Times::GRACE),
                 warming_up: young.map(|new| new.pod.name.clone()).collect(),
                 ..Answers::default()
             },
-        })
+        }
     }
 
-    fn asks_new_pods(&self, gate: &Gate, pods: &Pods) -> bool {
-        gate.metrics.is_some()
-            || (self.has_new_pod && !(gate.needs_pods() && pods.changed.is_empty()))
+    const fn asks_new_pods(&self, gate: &Gate) -> bool {
+        gate.metrics.is_some() || self.has_new_side
     }
 
     /// Whether there is a pod to ask.
-    pub fn is_due(&self, gate: &Gate, pods: &Pods) -> bool {
+    pub fn is_due(&self, gate: &Gate) -> bool {
         let asks_old_pods = !gate.compares() && !self.old.is_empty() && !self.has_just_asked_them;
-        asks_old_pods || self.asks_new_pods(gate, pods)
+        asks_old_pods || self.asks_new_pods(gate)
     }
 
     /// Returns `None` if the pods have left meanwhile.
-    pub async fn ask(self, operator: &Operator, key: &Key, asked: Check<'_>) -> Option<Answers> {
-        let Check {
+    pub async fn ask(
+        self,
+        operator: &Operator,
+        key: &Key,
+        gate: &Gate,
+        readings: &Readings,
+    ) -> Option<Answers> {
+        let pods = &self.pods;
+        let asked = Check {
             gate,
             pods,
             readings,
-        } = asked;
+        };
         let of_new = async {
-            if self.asks_new_pods(gate, pods) {
+            if self.asks_new_pods(gate) {
                 Box::pin(check(operator, key, asked)).await
             } else {
                 None
@@ -123,11 +150,15 @@ impl BothSides {
             tokio::time::sleep(Duration::from_secs(Times::CONFIRMATION.cast_unsigned())).await;
             old = self.ask_old(operator, key, asked).await;
         }
-        let old_pass = match gate.metrics {
-            Some(_) => {
-                Some(pods.baseline.is_empty() || !readings.has_lost_its_baseline(&gate.name))
-            }
-            None => old.map(|old| old == OldAnswer::Right),
+        let old_pass = if gate.metrics.is_some() {
+            let is_down = readings.is_baseline_down(&gate.name, pods.is_required);
+            let is_down = is_down.map(|is_down| is_down && !pods.baseline.is_empty());
+            // The old pods of a protected workload may be gone before their second reading.
+            is_down
+                .map(|is_down| !is_down)
+                .or(self.is_protected.then_some(true))
+        } else {
+            old.map(|old| old == OldAnswer::Right)
         };
         let is_answered =
             old == Some(OldAnswer::Wrong) || matches!(new, Some(Err(GateError::Pod { .. })));
@@ -150,8 +181,8 @@ impl BothSides {
             );
             let result = Box::pin(check(operator, key, Check { pods, ..asked })).await?;
             Some(match result {
-                Err(GateError::Silent { .. }) => OldAnswer::Silent,
-                Err(error) if error.is_failure() => OldAnswer::Wrong,
+                Err(error) if error.silent_party().is_some() => OldAnswer::Silent,
+                Err(error) if error.is_failure() && !self.may_echo => OldAnswer::Wrong,
                 _ => OldAnswer::Right,
             })
         };
@@ -163,4 +194,71 @@ impl BothSides {
         let questions: Vec<_> = self.old.iter().take(count).cloned().map(ask).collect();
         join_all(questions).await.into_iter().max()?
     }
+}
+
+/// The new pods that gates ask or ask about, and the ready old pods.
+fn subjects(
+    groups: &Groups<'_>,
+    (rollout, head): (&Rollout, &Head),
+    inputs: &RolloutInputs,
+) -> Pods {
+    // Without a readiness probe, a pod is ready before its application listens.
+    let patience = rollout.bake_time.map_or(0, Span::seconds) / 2;
+    let can_answer = |new: &&Exposure<'_>| match (&new.pod.health.origin, new.baseline()) {
+        (Some(_), _) if new.pod.health.probes.recovery == 0 => {
+            new.is_steady(patience.cast_signed())
+        }
+        (Some(_), _) => new.pod.ready,
+        // A `podsReady` gate knows better whose fault it is that a pod is not ready.
+        (None, Baseline::Healthy) => new.pod.ready || rollout.health_gate().is_none(),
+        (None, Baseline::Unhealthy | Baseline::Unknown) => new.is_steady(0),
+    };
+    let new: Vec<_> = groups
+        .new
+        .iter()
+        .filter(can_answer)
+        .map(|new| new.pod)
+        .collect();
+    let has_started = new.iter().any(|pod| pod.health.origin.is_some());
+    let old = if inputs.workload.is_some() {
+        let old = inputs.staying_pinned().filter(|pinned| !pinned.has(head));
+        rotation::witnesses(head, old)
+            .map(|pinned| &pinned.pod)
+            .collect()
+    } else {
+        groups.old.clone()
+    };
+    Pods {
+        changed: new.into_iter().map(subject).collect(),
+        baseline: old
+            .into_iter()
+            .filter(|pod| pod.ready)
+            .map(subject)
+            .collect(),
+        warm_up: if has_started {
+            warm_up(rollout)
+        } else {
+            Duration::ZERO
+        },
+        is_required: false,
+    }
+}
+
+/// The ready pods that show what a gate says without the change. Those of a protected workload must
+/// have a record of a successful start, and outside a trial they are its present pods.
+fn controls<'a>(groups: &Groups<'a>, head: &Head, inputs: &'a RolloutInputs) -> Vec<&'a Pod> {
+    if inputs.workload.is_none() {
+        return groups.old.iter().copied().filter(|pod| pod.ready).collect();
+    }
+    let is_trial = groups.began.is_some();
+    let is_control = |pinned: &&PinnedPod| {
+        let is_old = if is_trial {
+            !pinned.has(head)
+        } else {
+            pinned.has(head) && pinned.is_current
+        };
+        is_old && pinned.pod.ready && inputs.is_proven(pinned, head)
+    };
+    let controls = rotation::witnesses(head, inputs.staying_pinned().filter(is_control));
+    controls.map(|pinned| &pinned.pod).collect()
 }

@@ -12,7 +12,7 @@ use super::{RunError, resolve::resolve};
 use crate::{
     Key, Operator,
     apply::ApplyError,
-    decide::{Desired, inputs_hash},
+    decide::{Desired, inputs_hash, rollout::passed},
     observe::ReadError,
     revisions,
     status::Findings,
@@ -282,13 +282,13 @@ pub(super) fn verdict(
     };
     let is_stopped = config.spec.pin.is_some() || config.spec.suspend;
     let is_published = head.hash == *hash || head.inputs == *inputs;
+    let is_baking =
+        snapshot.baking_since().is_some() || (passed::was_cut_short(head) && passed::is_open(head));
     let mut rolled_back = head.rollout_state.rolled_back.iter();
     let is_rejected = rolled_back.any(|entry| entry.hash == *hash || entry.inputs == *inputs);
     let inputs = inputs.as_deref().map(Desired::without_selected);
     Verdict {
-        accepted: inputs
-            .clone()
-            .filter(|_| is_published && snapshot.baking_since().is_none()),
+        accepted: inputs.clone().filter(|_| is_published && !is_baking),
         held: inputs.clone().filter(|_| is_stopped && !is_published),
         rejected: inputs.filter(|_| is_rejected && !is_published),
     }

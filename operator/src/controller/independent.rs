@@ -13,7 +13,7 @@ use std::{sync::Arc, time::Duration};
 
 use kube::ResourceExt;
 use quorate_crds::{
-    DistributedConfig, RolloutControl,
+    DistributedConfig, RejectedContent, RejectedParts, RolloutControl,
     head::{Head, hex},
 };
 use quorate_resolve::{
@@ -31,8 +31,9 @@ use crate::{
     apply::ApplyError,
     decide::{
         self, Action, Desired, RestoreReason,
-        facts::Extent,
+        facts::{Extent, Times},
         independent::{Choice, Comparison, carry_over},
+        verdict::offers,
     },
     observe::ReadError,
     revisions::inputs::{InputHistory, InputsError},
@@ -118,6 +119,8 @@ impl Independent<'_> {
             published: &published.parts,
             written: &Parts::of(self.config, &self.sources.content, &published.salt),
             is_pinned: spec.pin.is_some(),
+            times: Times::scaled(self.operator.store.time_scale),
+            now: jiff::Timestamp::now(),
         };
         if let Some(upkeep) = self.remember(&comparison).await? {
             return Ok(Some(Detour::Step(upkeep)));
@@ -291,6 +294,9 @@ impl Independent<'_> {
         let (head, Some(standing)) = (comparison.head, comparison.standing()) else {
             return Ok(None);
         };
+        if let Some(offer) = Box::pin(self.offer(comparison, standing)).await? {
+            return Ok(Some(offer));
+        }
         if let Some(active) = &head.rollout_state.rollout {
             return Ok(self
                 .written
@@ -323,6 +329,32 @@ impl Independent<'_> {
                 &content.hash,
             ))))
         }))
+    }
+
+    /// The content with these rejected values, while it is offered to the pods again.
+    async fn offer(
+        &mut self,
+        comparison: &Comparison<'_>,
+        rejected: &RejectedParts,
+    ) -> Result<Option<Detour>, RunError> {
+        let (head, state) = (comparison.head, &comparison.head.rollout_state);
+        let is_offered = |content: &RejectedContent| {
+            content.rollback.revision == rejected.rollback.revision
+                && offers::running(head, &content.rollback.hash).is_some()
+        };
+        if state.rolled_back.is_some() || !state.health.rejected.iter().any(is_offered) {
+            return Ok(None);
+        }
+        let Ok((content, inputs)) = self.render(comparison, &rejected.parts).await? else {
+            return Ok(None);
+        };
+        if offers::running(head, &content.hash).is_none()
+            || self.store(&content.hash, &inputs).await.is_err()
+        {
+            return Ok(None);
+        }
+        self.report().set(&rejected.parts, &ValueState::OnItsWay);
+        Ok(Some(Detour::Content(Ok(content))))
     }
 
     /// Renders the published inputs with these new parts, and checks the result as a change.

@@ -38,7 +38,11 @@ pub(super) fn while_active(store: &Store, config: &DistributedConfig) -> Duratio
 
 /// Whether another config waits for the published revision to pass.
 pub(super) fn has_awaited_trial(store: &Store, config: &DistributedConfig, head: &Head) -> bool {
-    passed::is_open(head) && !config.spec.suspend && store.is_awaited(config)
+    let is_awaited = || {
+        store.is_awaited(config)
+            || (passed::was_cut_short(head) && store.are_layers_awaited(config))
+    };
+    passed::is_open(head) && !config.spec.suspend && is_awaited()
 }
 
 fn for_pods(count: usize) -> Duration {

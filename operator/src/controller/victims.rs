@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_crds::{DistributedConfig, Gate};
+use quorate_crds::{DistributedConfig, Gate, RollbackCause};
 use tokio::time::timeout;
 
 use super::gates::{concerned, subject};
@@ -14,7 +14,7 @@ use crate::{
         delivery::replace::victims_to_evict,
         facts::rollout_of,
         pods::{Victims, restarted},
-        verdict::implied_gates::with_implied,
+        verdict::{implied_gates::with_implied, offers},
     },
     gates::{Check, GateError, Pods, Readings},
     observe::pods,
@@ -47,7 +47,7 @@ pub(super) async fn mend(
     let victims = Victims::of(&inputs);
     // The right comes with that to restart workloads.
     let may_evict = store.templates(&key, &[]).err() != Some(WorkloadsUnknown::Disabled);
-    if may_evict && !config.spec.suspend {
+    if may_evict && !config.spec.suspend && !offers::are_going_on(head) {
         let deadline = rollout.progress_deadline().seconds().cast_signed();
         for pod in victims_to_evict(&inputs, deadline) {
             if let Err(error) = evict(operator, &key, pod).await {
@@ -57,7 +57,22 @@ pub(super) async fn mend(
         }
     }
     let gates = with_implied(&rollout.gates, &inputs);
-    let gates: Vec<_> = gates.iter().filter(|gate| asks_pods(gate)).collect();
+    let last_cause = head
+        .rollout_state
+        .health
+        .rejected
+        .first()
+        .and_then(|rejected| rejected.cause);
+    // A gate that the pods without the change fail too shows no damage by that change.
+    let fails_everywhere = |gate: &Gate| {
+        let state = inputs.gates.get(&gate.name);
+        last_cause != Some(RollbackCause::Gate)
+            && state.is_some_and(|state| state.old_failing_for().is_some())
+    };
+    let gates: Vec<_> = gates
+        .iter()
+        .filter(|gate| asks_pods(gate) && !fails_everywhere(gate))
+        .collect();
     let last = |pod: &Pod| pod.health.recheck.map(|recheck| recheck.at);
     let latest = inputs.now.as_second() - RECHECK_TIME.as_secs().cast_signed();
     let mut unchecked = restarted::unasked(&rollout, head, &inputs);

@@ -14,6 +14,7 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
 use quorate_crds::{
     AppliedPin, ContentStanding, DistributedConfigSpec, RejectedParts, RolledBack, RolloutState,
     head::Head,
@@ -22,7 +23,7 @@ use quorate_resolve::inputs::Parts;
 
 use super::{
     facts::{Action, Extent, RestoreReason, RolloutInputs, Times},
-    verdict::{archive::archived_as, rejected},
+    verdict::{archive::archived_as, offers, rejected},
 };
 use crate::store::Log;
 
@@ -45,6 +46,10 @@ pub struct Comparison<'a> {
     pub written: &'a Parts,
     /// Whether a pin keeps the edit back.
     pub is_pinned: bool,
+    /// The windows of time.
+    pub times: Times,
+    /// The current time.
+    pub now: Timestamp,
 }
 
 impl Comparison<'_> {
@@ -68,23 +73,16 @@ impl Comparison<'_> {
     ) -> RolloutState {
         let mut state = self.head.rollout_state.clone();
         let (published, written) = (self.published.all(), self.written.all());
-        let all = &mut state.health.rejected_parts;
-        if let Some((rollback, content)) = state.rolled_back.as_ref().zip(rolled_back)
-            && self.rejection(&content.all()).is_none()
+        if let Some((rollback, content)) = self
+            .head
+            .rollout_state
+            .rolled_back
+            .as_ref()
+            .zip(rolled_back)
         {
-            let reason = rollback.reason.chars().take(MAX_REASON).collect();
-            let rollback = RolledBack {
-                reason,
-                ..rollback.clone()
-            };
-            all.insert(
-                0,
-                RejectedParts {
-                    parts: self.blamed(content),
-                    rollback,
-                },
-            );
+            self.record_rollback(&mut state, rollback, content);
         }
+        let all = &mut state.health.rejected_parts;
         let mut room = 0..if published == written {
             0
         } else {
@@ -110,6 +108,31 @@ impl Comparison<'_> {
             });
         }
         state
+    }
+
+    /// Blames the last rollback on parts of its content, unless the head does so already.
+    fn record_rollback(&self, state: &mut RolloutState, rollback: &RolledBack, content: &Parts) {
+        let parts = self.blamed(content);
+        let is_refused_offer = |known: &RejectedParts| {
+            known.parts == parts && known.rollback.revision < rollback.revision
+        };
+        if self
+            .rejection(&content.all())
+            .is_some_and(|known| !is_refused_offer(known))
+        {
+            return;
+        }
+        if content.edit == self.published.edit {
+            offers::schedule(state, rollback, self.times);
+        }
+        let reason = rollback.reason.chars().take(MAX_REASON).collect();
+        let rollback = RolledBack {
+            reason,
+            ..rollback.clone()
+        };
+        let all = &mut state.health.rejected_parts;
+        all.retain(|known| known.parts != parts);
+        all.insert(0, RejectedParts { parts, rollback });
     }
 
     /// The rollback that keeps content with these parts from the pods.
@@ -172,13 +195,23 @@ impl Comparison<'_> {
         all
     }
 
-    /// The newest rollback whose parts the sources still have. It is the one that `retry` ends, and
-    /// that may end by itself.
+    /// The newest rollback whose parts the sources still have, unless the offer of an earlier one
+    /// is due. It is the one that `retry` ends, and that may end by itself.
     #[must_use]
     pub fn standing(&self) -> Option<&RejectedParts> {
         let mut parts = self.written.all();
         parts.retain(|part| !self.is_pinned || *part != self.written.edit && !self.is_undone(part));
-        self.rejection(&parts)
+        let state = &self.head.rollout_state;
+        let is_offered = |known: &&RejectedParts| {
+            let content = rejected::of_revision(state, known.rollback.revision);
+            let is_due = content.is_some_and(|content| {
+                let is_time = content.retry_at.is_some_and(|at| at <= self.now);
+                content.offered_since.is_some() && (is_time || content.standing.has_returned())
+            });
+            is_due && known.parts.is_subset(&parts)
+        };
+        let offered = state.health.rejected_parts.iter().find(is_offered);
+        offered.or_else(|| self.rejection(&parts))
     }
 }
 

@@ -41,9 +41,10 @@ use self::{
     facts::{Extent, Verdict},
     rollout::{RolloutOutcome, bake, records::Confirmation},
     verdict::{
-        Case, archive, comparisons, fallback, good,
+        Case, archive, comparisons, fallback, gates_after_rollback, good, offers,
         rejected::{self, Rollback},
-        returns, second_vote,
+        returns::{self, Return},
+        second_vote,
     },
 };
 use crate::store::{Log, LogEntry, ObservedCandidate, ObservedHead, PublishedHead};
@@ -138,10 +139,8 @@ pub fn decide(context: &DecisionInput<'_>) -> Decision {
         (_, Some((published, active)), None) => decide_active_rollout(context, published, active),
         (Some(published), None, None) => bake::decide(context, published).unwrap_or_else(|| {
             let case = Case::new(context, &published.head);
-            case.with_gates_at_rest(comparisons::observe(
-                &case,
-                decide_with_head(context, published),
-            ))
+            let decision = comparisons::observe(&case, decide_with_head(context, published));
+            case.with_gates_at_rest(gates_after_rollback::ask(&case, decision))
         }),
     };
     if needs_strong_reads(context, &decision.action) {
@@ -382,13 +381,13 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
     {
         return decide_rejected_content(&case, desired, rolled_back);
     }
-    match case.rollout.strategy {
-        Strategy::Immediate => Action::Publish(desired.clone()),
-        _ if desired.extent == Extent::Regained => Action::Publish(desired.clone()),
+    let needs_candidate = case.rollout.strategy != Strategy::Immediate
+        || offers::running(head, &desired.hash).is_some();
+    if needs_candidate && desired.extent != Extent::Regained {
         // A candidate takes time, in which the pods must not stay on content that has failed.
-        Strategy::Quorum | Strategy::Canary => {
-            take_back().unwrap_or_else(|| propose(context, head, desired))
-        }
+        take_back().unwrap_or_else(|| propose(context, head, desired))
+    } else {
+        Action::Publish(desired.clone())
     }
 }
 
@@ -406,7 +405,11 @@ fn decide_rejected_content(case: &Case<'_>, desired: &Desired, rolled_back: &Rol
     if let Some(verdict) = verdict {
         return case.act_on(verdict);
     }
-    if let Some(standing) = returns::due(case, rolled_back) {
+    let due = returns::due(case, rolled_back);
+    if due == Some(Return::Offer) {
+        return Action::UpdateRollout(Box::new(offers::begin(head, &rolled_back.hash)));
+    }
+    if let Some(Return::As(standing)) = due {
         let other = returns::older_alternative(case, rolled_back);
         if let Some(revision) = other.filter(|_| standing == ContentStanding::Excused) {
             let reason = RestoreReason::Rejected(Verdict {
@@ -450,6 +453,10 @@ fn decide_same_content(case: &Case<'_>, published: &PublishedHead, desired: &Des
         (state.health.rejected).retain(|rejected| rejected.standing.has_returned());
         return Action::UpdateRollout(Box::new(state));
     }
+    // No candidate inherits the canary pods of the last one, and any write of the head says so.
+    if rollout_state.health.interrupted.is_some() {
+        return Action::UpdateRollout(Box::new(rollout_state.clone()));
+    }
     if desired.is_explained_by(published) {
         Action::NoOp(NoOpReason::Current)
     } else {
@@ -484,7 +491,7 @@ fn propose(context: &DecisionInput<'_>, head: &Head, desired: &Desired) -> Actio
         revision: candidate.revision,
         hash: candidate.hash.clone(),
     };
-    match rollout::begin(&rollout_of(context.spec), proposal, context.inputs) {
+    match rollout::begin((&rollout_of(context.spec), head), proposal, context.inputs) {
         Some(active)
             if follows && desired.is_known_as(&candidate.hash, candidate.inputs.as_ref()) =>
         {
@@ -549,7 +556,7 @@ fn decide_active_rollout(
     };
     let case = Case::new(context, head);
     let confirmation = Confirmation::of(&head.rollout_state, inputs);
-    let (outcome, mut progress) = rollout::evaluate(&rollout, active, inputs);
+    let (outcome, mut progress) = rollout::evaluate((&rollout, head), active, inputs);
     if has_successor {
         progress.message += "; newer content waits for the end of this rollout, or for `abort`";
     }
@@ -565,7 +572,7 @@ fn decide_active_rollout(
         RolloutOutcome::RollBack(verdict) => reject_candidate(&case, active, verdict),
         // The published revision is still observed. The candidate begins again after its rollback.
         _ if case.is_collapsing()
-            && !rollout::findings_of_step(&rollout, active, inputs).is_suspect() =>
+            && !rollout::findings_of_step((&rollout, head), active, inputs).is_suspect() =>
         {
             supersede(head, active)
         }
@@ -577,6 +584,11 @@ fn decide_active_rollout(
         RolloutOutcome::Wait => Action::NoOp(NoOpReason::Progressing),
         _ if !inputs.relisted => Action::Relist,
         RolloutOutcome::Update(next) => update(next),
+        RolloutOutcome::Cure(cure) => {
+            let mut state = head.rollout_state.clone();
+            state.health.cure = Some(cure);
+            Action::UpdateRollout(Box::new(state))
+        }
         RolloutOutcome::Accept => Action::PublishCandidate,
         RolloutOutcome::TimeOut(reason) => {
             let cause = RollbackCause::Deadline;
@@ -602,10 +614,11 @@ fn reject_candidate(case: &Case<'_>, active: &ActiveRollout, verdict: Verdict) -
     };
     let rollback = Rollback {
         rollout,
-        finding: &rollout::findings_of_step(rollout, active, inputs),
+        finding: &rollout::findings_of_step((rollout, case.head), active, inputs),
         inputs,
         cause: verdict.cause,
         alternative: None,
+        makes_offers: case.context.spec.has_independent_source(),
     };
     let rolled_back = RolledBack {
         revision: active.proposal.revision,

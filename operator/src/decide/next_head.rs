@@ -151,9 +151,6 @@ impl NextHead<'_> {
         let health = &mut head.rollout_state.health;
         health.stall = stall;
         health.rotation.take_if(|_| has_rotation_ended);
-        if head.revision > before.revision && head.restored.is_none() {
-            health.usual_exits = pods::usual_exits::before_change(before, self.inputs);
-        }
     }
 
     fn record_rollback(&self, before: &Head, head: &mut Head, verdict: &Verdict) {
@@ -172,6 +169,7 @@ impl NextHead<'_> {
             inputs,
             cause: verdict.cause,
             alternative: others.find(|other| Some(*other) != head.restored),
+            makes_offers: self.spec.has_independent_source(),
         };
         let rolled_back = RolledBack {
             revision: before.revision,

@@ -1,3 +1,4 @@
+mod canary_gates;
 mod replaced_pods;
 mod sources;
 pub mod verdicts;
@@ -96,6 +97,8 @@ fn inputs() -> RolloutInputs {
         without_access: Vec::new(),
         victims: None,
         has_lost_pods: false,
+        has_starting_pods: false,
+        compares_error_rates: false,
         restarts: RestartOutcome::NoWorkloads,
         last_restart_age: None,
         template_changed_at: None,

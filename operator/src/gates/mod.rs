@@ -170,6 +170,16 @@ pub enum GateError {
 }
 
 impl GateError {
+    /// The pod or the address that has given no answer at all.
+    #[must_use]
+    pub fn silent_party(&self) -> Option<&str> {
+        match self {
+            Self::Silent { name, .. } => Some(name),
+            Self::Unreachable { host, .. } | Self::TimeOut { host, .. } => Some(host),
+            _ => None,
+        }
+    }
+
     /// Whether it counts against the gate's `failureLimit`.
     #[must_use]
     pub const fn is_failure(&self) -> bool {

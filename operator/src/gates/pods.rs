@@ -33,8 +33,8 @@ pub struct Pods {
     pub baseline: Vec<Subject>,
     /// How long the errors of the former do not count, because they have just started.
     pub warm_up: Duration,
-    /// Whether a comparison goes on when the baseline is gone, against what that has shown.
-    pub outlives_baseline: bool,
+    /// Whether failing requests hold a change even if the baseline has never served.
+    pub is_required: bool,
 }
 
 /// A pod that gates ask.

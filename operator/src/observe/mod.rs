@@ -11,6 +11,7 @@ mod listed_heads;
 pub mod logs;
 mod past;
 mod pinned;
+mod pod_reader;
 pub mod pods;
 pub mod releases;
 mod reporting_pods;

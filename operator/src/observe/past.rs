@@ -42,6 +42,12 @@ pub(super) fn add(
     let is_victim = state.health.victims.iter().any(|all| all.has(&pod.uid));
     let is_heard = state.baking_since.is_some() && (!is_victim || pod.health.crashes() > 0);
     let unproven_since = state.health.unproven_since.filter(|_| is_heard);
+    let interrupted = state
+        .health
+        .interrupted
+        .as_ref()
+        .filter(|canaries| state.rollout.is_some() && canaries.has(&pod.uid));
+    let unproven_since = unproven_since.or(interrupted.map(|canaries| canaries.at));
     pod.health.unproven_since = unproven_since.map(Timestamp::as_second);
     let tried = state.rollout.iter().map(|active| &active.proposal);
     let mut tried = tried.filter(|of| report.is_some_and(|own| own.has_files_of(of.revision)));

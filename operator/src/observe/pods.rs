@@ -15,13 +15,15 @@ use kube::{
 use quorate_client::Raw;
 use quorate_crds::{
     ActiveRollout, ConfigReplica, DistributedConfig, Phase, Placement, RestartState, RollbackCause,
-    RolloutControl, Step, names,
+    Rollout, RolloutControl, Step, names,
 };
 use tokio::time::Instant;
 
 use super::{
     health::{self, PodStatus},
-    past, pinned, reporting_pods, shut_out, starting_pods,
+    past, pinned,
+    pod_reader::PodReader,
+    reporting_pods, shut_out, starting_pods,
     volumes::PodSpec,
     watches::parse_replica,
     workload_pods,
@@ -139,6 +141,12 @@ pub fn rollout_inputs(
         without_access: starting_pods::without_access(store, config),
         victims: health.and_then(|health| health.victims.clone()),
         has_lost_pods: store.has_lost_pods(&key),
+        has_starting_pods: store.starting_pods.ask_for(&key),
+        compares_error_rates: config
+            .spec
+            .rollout
+            .as_ref()
+            .is_some_and(Rollout::has_default_steps),
         replicas,
         notified_revisions,
         pinned,
@@ -166,7 +174,7 @@ pub fn rollout_inputs(
         relisted: false,
         published_is_assessed: false,
     };
-    if let Some(head) = snapshot.head().filter(|_| inputs.workload.is_some()) {
+    if let Some(head) = snapshot.head() {
         usual_exits::excuse(&mut inputs, &rollout_of(&config.spec), head);
     }
     standbys::set_aside(&mut inputs, health.and_then(|health| health.standbys));
@@ -266,6 +274,8 @@ pub fn last_step(
                 of: (code, 0, Timestamp::default()),
                 ..StepState::default()
             }),
+            // Gates ask the pods after a rollback too, which an earlier operator may have made.
+            None if last.is_none() => Some(StepState::default()),
             _ => last,
         }
     })
@@ -329,7 +339,7 @@ pub async fn list(
     }
     if config.spec.selector.is_none() {
         list_replicas(client, store, config).await?;
-        return reporting_pods::list(client, store, &Key::of(config)).await;
+        return Box::pin(reporting_pods::list(client, store, config)).await;
     }
     futures::try_join!(
         list_replicas(client, store, config),
@@ -407,49 +417,21 @@ async fn list_pods(
         (None, None) if shut_out::may_exist(store, config) => {
             return shut_out::list(client, store, config).await;
         }
-        (None, None) => return reporting_pods::list(client, store, &key).await,
+        (None, None) => return Box::pin(reporting_pods::list(client, store, config)).await,
     };
-    let (pods, rollout) = (api(client, &key.namespace), rollout_of(&config.spec));
-    let params = ListParams::default().labels(&selector);
-    let began = Instant::now();
-    let head = names::head_name(&key.name);
+    let (pods, params) = (
+        api(client, &key.namespace),
+        ListParams::default().labels(&selector),
+    );
+    let (began, head) = (Instant::now(), names::head_name(&key.name));
     let (mut living, mut volume_pods) = (Vec::new(), Vec::new());
-    let (pin, reports) = (names::pin(&key.name), store.replicas(&key));
-    let is_gated = rollout.health_gate().is_some();
+    let reader = PodReader::new(store, config);
     let listed = quorate_client::list(&pods, &params, |raw| {
         let object = parse(&raw);
-        let pod = read_pod(&object, &rollout.steps, Timestamp::now());
-        let pod = pod.filter(|pod| is_gated || pod.health.lifetime != Lifetime::Evicted);
-        if let Some(mut pod) = pod {
-            if pod.health.lifetime == Lifetime::Succeeded {
-                living.extend(reports.contains_key(&pod.uid).then_some(pod));
-                return;
-            }
-            // A sidecar that reports does not know of the pin, and follows the head.
-            if object.annotations().contains_key(&pin) && !reports.contains_key(&pod.uid)
-                || config.spec.workload.is_some()
-            {
-                pod.health.origin = Some(Box::new(pinned::origin(&object, &pin)));
-            }
-            if pod.health.lifetime == Lifetime::Evicted {
-                return living.push(pod);
-            }
-            pod.health.code = is_gated.then(|| health::code(&object.spec));
-            pod.health.is_told = health::readers::is_told(&object.metadata, &key.name);
-            pod.health.has_sidecar =
-                health::waiting::has_sidecar(&object.metadata, &object.spec, &key.name);
-            if let Some(status) = object.status.as_ref().filter(|_| !pod.terminating) {
-                let parts = (&object.metadata, &object.spec, status);
-                pod.health.lacks_files = health::waiting::read(config, parts, pod.health.listed_at);
-            }
-            let may_read_otherwise = reports.contains_key(&pod.uid)
-                || object.spec.mount(&head)
-                || !config.spec.outputs.is_empty();
-            if !may_read_otherwise && health::waiting::lacks_label(&object, &key.name) {
-                health::waiting::note_missing_label(&mut pod);
-            }
+        if let Some(pod) = reader.read(&object) {
+            let runs = matches!(pod.health.lifetime, Lifetime::Service | Lifetime::Job);
+            volume_pods.extend((runs && object.spec.mount(&head)).then(|| VolumePod::of(&object)));
             living.push(pod);
-            volume_pods.extend(object.spec.mount(&head).then(|| VolumePod::of(&object)));
         }
     });
     call(|| format!("list the pods of {key}"), listed).await?;

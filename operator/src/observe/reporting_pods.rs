@@ -1,18 +1,19 @@
-//! Lists the pods of a config without a selector: those that report and have not ended. The report
-//! of a finished Job stays until its pod is deleted.
+//! Lists the pods of a config without a selector: those that report. The report of a finished Job
+//! stays until its pod is deleted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use futures::{StreamExt, TryStreamExt, stream};
-use jiff::Timestamp;
+
 use kube::{Client, api::ListParams};
+use quorate_crds::DistributedConfig;
 use tokio::time::Instant;
 
-use super::pods;
+use super::{pod_reader::PodReader, pods};
 use crate::{
     Key,
     api::{ApiError, call},
-    store::{Pod, ReplicaReport, Store},
+    store::{Pod, Store},
 };
 
 const LIVING: &str = "status.phase!=Succeeded,status.phase!=Failed";
@@ -24,24 +25,35 @@ const PODS_PER_REPORT: usize = 10;
 /// The most pods that are read by name at the same time.
 const READS: usize = 8;
 
-pub(super) async fn list(client: &Client, store: &Store, key: &Key) -> Result<(), ApiError> {
-    let (began, reports) = (Instant::now(), store.replicas(key));
+pub(super) async fn list(
+    client: &Client,
+    store: &Store,
+    config: &DistributedConfig,
+) -> Result<(), ApiError> {
+    let (key, began, reader) = (
+        &Key::of(config),
+        Instant::now(),
+        PodReader::new(store, config),
+    );
+    let reports = &reader.reports;
     if reports.is_empty() {
         return Ok(());
     }
-    let read = |fields| select(client, key, &reports, fields);
+    let read = |fields| select(client, key, &reader, fields);
+    let phases = (!reader.needs_ended_pods()).then_some(LIVING);
     let living = if store.namespace_pods(&key.namespace) > reports.len() * PODS_PER_REPORT {
         // Other characters could make the selector invalid, and no pod's name has them.
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-.".contains(c);
         let selectors: BTreeSet<String> = reports
             .values()
             .filter(|report| report.pod.chars().all(is_plain))
-            .map(|report| format!("metadata.name={},{LIVING}", report.pod))
+            .map(|report| format!("metadata.name={}", report.pod))
+            .map(|name| phases.map_or(name.clone(), |phases| format!("{name},{phases}")))
             .collect();
         let reads = stream::iter(selectors).map(read).buffered(READS);
         reads.map_ok(|(living, _)| living).try_concat().await?
     } else {
-        let (living, all) = read(LIVING.to_owned()).await?;
+        let (living, all) = read(phases.unwrap_or_default().to_owned()).await?;
         store.namespace_pods_listed(&key.namespace, all);
         living
     };
@@ -53,7 +65,7 @@ pub(super) async fn list(client: &Client, store: &Store, key: &Key) -> Result<()
 async fn select(
     client: &Client,
     key: &Key,
-    reports: &BTreeMap<String, ReplicaReport>,
+    reader: &PodReader<'_>,
     fields: String,
 ) -> Result<(Vec<Pod>, usize), ApiError> {
     let pods = pods::api(client, &key.namespace);
@@ -65,9 +77,9 @@ async fn select(
             .identity()
             .uid
             .as_ref()
-            .is_some_and(|uid| reports.contains_key(uid))
+            .is_some_and(|uid| reader.reports.contains_key(uid))
         {
-            living.extend(pods::living_pod(&pods::parse(&raw), &[], Timestamp::now()));
+            living.extend(reader.read(&pods::parse(&raw)));
         }
     });
     call(|| format!("list the pods of {key}"), listed).await?;

@@ -347,6 +347,10 @@ pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
             since: Some(spec.since.0),
             revision: spec.reloading_revision,
             error: spec.reload_error,
+            has_hook_worked: spec
+                .features
+                .iter()
+                .any(|name| name == ConfigReplica::HOOK_WORKED),
             refused_by,
             has_subscriber: object.spec.has_subscriber(),
         },

@@ -63,6 +63,8 @@ pub struct Reload {
     pub revision: Option<i64>,
     /// Why hooks fail, whatever the files are.
     pub error: Option<String>,
+    /// Whether a hook that fails has succeeded earlier.
+    pub has_hook_worked: bool,
     /// What has refused the files, if the pod rejects them.
     pub refused_by: Option<Refuser>,
     /// Whether a program takes the files through the local API, which counts as a reload hook.

@@ -42,12 +42,16 @@ pub struct GateState {
     pub has_served: bool,
     /// The digest of the gate, as it was when it last passed on any pod.
     pub passed_as: Option<String>,
-    /// The new pod that leaves it unanswered, and since when.
+    /// The new pod or the address that leaves it unanswered, and since when.
     pub silent: Option<(String, Timestamp)>,
-    /// What the old pods of a protected workload have said.
+    /// What the old pods have said.
     pub old: Option<OldAnswers>,
     /// When they have last failed it, or were down.
     pub old_failed_at: Option<Timestamp>,
+    /// When they have last passed it.
+    pub old_passed_at: Option<Timestamp>,
+    /// When its last check ended, whichever pods it asked.
+    pub asked_at: Option<Timestamp>,
     /// When both sides have last failed it.
     pub shared_at: Option<Timestamp>,
     /// Since when it has had nothing against the revision. After a failure, that takes a real pass.
@@ -159,18 +163,6 @@ impl Store {
         if let Some(known) = self.lock().same_step(key, step_state) {
             known.checking.remove(gate);
         }
-    }
-
-    /// Records the result of a gate check, unless another step has begun.
-    pub fn gate_checked(
-        &self,
-        key: &Key,
-        step_state: &StepState,
-        (gate, result): (&str, GateResult),
-    ) {
-        self.amend_gate((key, step_state), gate, |state| {
-            state.record(result, Timestamp::now());
-        });
     }
 
     /// Ends a gate check by changing what is known of the gate, unless another step has begun.

@@ -90,6 +90,17 @@ impl StartingPods {
         before.map(|entry| (entry.pod, entry.admissions.into_keys().collect()))
     }
 
+    /// Whether a pod asks for this config.
+    #[must_use]
+    pub fn ask_for(&self, config: &Key) -> bool {
+        let all = self.0.lock();
+        let mut pods = all
+            .get(&config.namespace)
+            .into_iter()
+            .flat_map(BTreeMap::values);
+        pods.any(|entry| entry.pod.configs.contains(&config.name))
+    }
+
     /// The namespace and the uid of each pod in a namespace (`None` is all).
     #[must_use]
     pub fn within(&self, scope: Option<&str>) -> Vec<(String, String)> {

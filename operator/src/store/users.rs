@@ -52,11 +52,28 @@ impl Store {
     /// Whether a config reads a file of this one with `waitForRollout`.
     #[must_use]
     pub fn is_awaited(&self, owner: &DistributedConfig) -> bool {
+        self.has_user(owner, |reference| {
+            reference.wait_for_rollout && reference.file.is_some()
+        })
+    }
+
+    /// Whether a config merges the layers of this one with `waitForRollout`.
+    #[must_use]
+    pub fn are_layers_awaited(&self, owner: &DistributedConfig) -> bool {
+        self.has_user(owner, |reference| {
+            reference.wait_for_rollout && reference.file.is_none()
+        })
+    }
+
+    fn has_user(
+        &self,
+        owner: &DistributedConfig,
+        is_meant: impl Fn(&quorate_crds::ConfigRef) -> bool,
+    ) -> bool {
         let key = Key::of(owner);
         self.lock().users_of(owner).any(|(_, user)| {
-            (user.spec.config_refs().zip(targets(user))).any(|(reference, target)| {
-                reference.wait_for_rollout && reference.file.is_some() && target == key
-            })
+            (user.spec.config_refs().zip(targets(user)))
+                .any(|(reference, target)| is_meant(reference) && target == key)
         })
     }
 

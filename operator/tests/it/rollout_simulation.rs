@@ -577,6 +577,8 @@ impl Simulation {
             without_access: Vec::new(),
             victims: None,
             has_lost_pods: false,
+            has_starting_pods: false,
+            compares_error_rates: false,
             restarts: match self.restarted_at {
                 None => RestartOutcome::NoWorkloads,
                 Some(at) if at > self.now => RestartOutcome::Unfinished,
@@ -1395,7 +1397,7 @@ fn an_unreachable_quorum_waits_and_reports_why() {
         let head = simulation.head.as_ref().unwrap();
         let i = head.rollout_state.rollout.as_ref().unwrap();
         quorate_operator::decide::rollout::evaluate(
-            simulation.spec.rollout.as_ref().unwrap(),
+            (simulation.spec.rollout.as_ref().unwrap(), head),
             i,
             &inputs,
         )
@@ -1640,7 +1642,10 @@ fn pausing_or_suspending_stops_the_rollouts_clock() {
         let evaluation = |simulation: &Simulation| {
             let i = state(simulation).rollout.clone().unwrap();
             let progress = quorate_operator::decide::rollout::evaluate(
-                &rollout_of(&simulation.spec),
+                (
+                    &rollout_of(&simulation.spec),
+                    simulation.head.as_ref().unwrap(),
+                ),
                 &i,
                 &simulation.inputs(),
             )
@@ -1916,7 +1921,14 @@ fn a_canary_lists_at_most_10_000_pods() {
         ..simulation.inputs()
     };
     assert_eq!(inputs.following().count(), 10_001);
-    let (outcome, _) = quorate_operator::decide::rollout::evaluate(&rollout, &active, &inputs);
+    let head = Head::next(
+        None,
+        1,
+        quorate_crds::head::Bundle::default(),
+        simulation.now,
+    );
+    let (outcome, _) =
+        quorate_operator::decide::rollout::evaluate((&rollout, &head), &active, &inputs);
     let RolloutOutcome::Update(next) = outcome else {
         panic!("no pods are chosen: {outcome:?}")
     };

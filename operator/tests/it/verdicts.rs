@@ -45,8 +45,11 @@ async fn a_change_stays_pending_until_a_pod_has_judged_it() {
 async fn a_new_leader_goes_on_counting_the_failures_of_a_gate() {
     for (shown, published) in [(2, "r3 x: 1"), (0, "r2 x: 2")] {
         let shop = Shop::new();
-        // The operator may not call this address, so each check fails at once.
-        let gate = json!({"name": "up", "http": {"url": "http://127.0.0.1/"}, "failureLimit": 2});
+        // The Secret does not exist, so each check fails at once.
+        let gate = json!({
+            "name": "up", "http": {"url": "https://127.0.0.1/"}, "secretRef": {"name": "absent"},
+            "failureLimit": 2,
+        });
         let rollout = json!({"bakeTime": "1h", "gates": [gate]});
         shop.change("web", |spec| spec["rollout"] = rollout).await;
         let operator = shop.operator().await;

@@ -159,6 +159,10 @@ pub struct RolloutInputs {
     pub victims: Option<PodSet>,
     /// Whether a pod has ended so lately that its successor may not exist yet.
     pub has_lost_pods: bool,
+    /// Whether a pod asks for the config, and has no files yet.
+    pub has_starting_pods: bool,
+    /// Whether the error rates that pods declare are compared, although no gate asks for that.
+    pub compares_error_rates: bool,
     /// The reports of the living pods, by pod uid.
     pub replicas: BTreeMap<String, ReplicaReport>,
     /// By pod uid, the published revision that the operator announced to pods without a sidecar.

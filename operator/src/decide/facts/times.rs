@@ -68,6 +68,10 @@ impl Times {
     /// How long a restart waits for checks. It covers three attempts of a check that hangs, with
     /// the default time limit.
     pub const CHECKS: u64 = 45;
+    /// How long a canary step goes on while the old pods fail a gate that they had passed. The
+    /// change may be what overloads their database.
+    pub const SHARED_OUTAGE: i64 = 30;
+
     /// How long a canary may leave a gate unanswered. In the shutdown of its node, a pod closes its
     /// port and shows no mark until its containers have stopped.
     pub const SILENCE: i64 = 30;
@@ -113,6 +117,13 @@ impl Times {
     pub fn retry_pause(self, retries: u8) -> Option<i64> {
         let pause = [120, 300].get(usize::from(retries))?;
         Some(self.long(*pause))
+    }
+
+    /// The pause before the refused value of an independent Secret is offered again, after so many
+    /// offers.
+    #[must_use]
+    pub fn offer_pause(self, offers: u8) -> i64 {
+        self.long(10 << offers.min(10)).max(1)
     }
 
     /// How long pods may fail to start on content that has returned this often because the old

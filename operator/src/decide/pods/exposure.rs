@@ -234,25 +234,33 @@ impl<'a> Exposure<'a> {
             })
     }
 
-    /// Describes a failure that began with an unproven change, and that these files have not ended.
-    /// Without it, a password that is rotated seconds after a bad edit would excuse that edit.
+    /// Describes a lasting failure that began with an earlier change, which these files have
+    /// followed before it had passed.
+    #[must_use]
+    pub fn unproven_failure(self) -> Option<String> {
+        let first = Self {
+            since: self.pod.health.unproven_since?,
+            ..self
+        };
+        let (_, how) = first.failure(&first.incidents().collect::<Vec<_>>())?;
+        let was_healthy =
+            first.baseline() != Baseline::Unhealthy && !first.has_started_with_files();
+        (was_healthy && !self.pod.ready).then_some(how)
+    }
+
+    /// The same, once these files have had their chance to end it. Without this rule, a password
+    /// that is rotated seconds after a bad edit would excuse that edit.
     #[must_use]
     pub fn inherited_failure(self) -> Option<String> {
         let health = &self.pod.health;
-        let first = Self {
-            since: health.unproven_since?,
-            ..self
-        };
         let has_hung = health
             .start
             .running_since
-            .is_some_and(|start| start < first.since)
+            .is_some_and(|start| Some(start) < health.unproven_since)
             && !health.is_backing_off
             && health.listed_at - self.since >= Times::STILL_DOWN + health.probes.recovery;
-        let goes_on = !self.pod.ready && (self.has_crashed_anew() || has_hung);
-        let (_, how) = first.failure(&first.incidents().collect::<Vec<_>>())?;
-        (goes_on && first.baseline() != Baseline::Unhealthy && !first.has_started_with_files())
-            .then_some(how)
+        let how = self.unproven_failure()?;
+        (self.has_crashed_anew() || has_hung).then_some(how)
     }
 
     /// The seconds from the switch until the pod's probes can have noticed a failure.

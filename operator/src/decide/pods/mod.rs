@@ -4,7 +4,8 @@
 //! of them than `maxRejected`.
 
 mod exposure;
-mod old_side;
+mod groups;
+pub(crate) mod old_side;
 mod outdated;
 pub mod plain;
 pub mod rejections;
@@ -24,7 +25,8 @@ use super::facts::{Arrival, RolloutInputs, Times, Window, proofs};
 use crate::store::Pod;
 
 pub use exposure::{Baseline, Exposure};
-pub use old_side::{OldSide, old_pods};
+pub use groups::{Groups, old_pods};
+pub use old_side::OldSide;
 pub use outdated::History;
 pub use sides::{Row, Sides, working_times};
 pub use stage::Stage;
@@ -104,8 +106,15 @@ pub fn starts(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Starts 
     } else {
         let earlier = inputs.pinned.iter().filter(|pod| !pod.has(head));
         let restart_age = inputs.last_restart_age;
+        // The pods that have shown how long a start takes may all be gone.
+        let recorded = head
+            .rollout_state
+            .health
+            .starts
+            .first()
+            .map(|known| known.start);
         (
-            start_up(earlier.map(|pinned| &pinned.pod).chain(&inputs.pods)),
+            start_up(earlier.map(|pinned| &pinned.pod).chain(&inputs.pods)).or(recorded),
             Arrival::Pin { restart_age },
         )
     };
@@ -162,16 +171,14 @@ pub fn bake_time_of_head(
 /// Judges a candidate in a step with this bake time, in which `allowed` pods may still fail.
 #[must_use]
 pub fn of_candidate<'a>(
-    rollout: &Rollout,
+    (rollout, head): (&Rollout, &Head),
     active: &ActiveRollout,
     (bake, allowed): (u64, usize),
     inputs: &'a RolloutInputs,
 ) -> Finding<'a> {
-    let mut exposed = canaries(active, inputs);
+    let groups = Groups::of_candidate(active, inputs);
+    let mut exposed = groups.new.clone();
     exposed.extend(evicted(active.proposal.revision, inputs));
-    let others = inputs
-        .following()
-        .filter(|(_, report)| !report.has_files_of(active.proposal.revision));
     let (began, newest) = (
         active.since.as_second(),
         exposed.iter().map(|pod| pod.since).max(),
@@ -182,7 +189,7 @@ pub fn of_candidate<'a>(
     let last = began.max(newest);
     let trial = Trial {
         exposed,
-        others: others.map(|(pod, _)| pod).collect(),
+        has_old_pods: !groups.old.is_empty(),
         judged_until: Some(from),
         window: Window::Until(
             last.saturating_add_unsigned(bake + rollout.progress_deadline().seconds()),
@@ -191,7 +198,8 @@ pub fn of_candidate<'a>(
         forgiven_until: None,
         allowed,
         allowed_each: allowed_each(rollout),
-        old_side: None,
+        old_side: OldSide::of(&groups, (rollout, head), inputs),
+        is_protected: false,
         starts: Starts {
             deadline: rollout.progress_deadline().seconds().cast_signed(),
             forgives: true,
@@ -209,7 +217,8 @@ fn allowed_each(rollout: &Rollout) -> IntOrPercent {
 /// Judges the published revision.
 #[must_use]
 pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) -> Finding<'a> {
-    let mut exposed = readers(head, inputs);
+    let groups = Groups::of_published(head, inputs);
+    let mut exposed = groups.new.clone();
     // A stale pod may be unready by `freshness.onStale`.
     exposed.retain(|one| {
         inputs
@@ -217,30 +226,27 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
             .get(&one.pod.uid)
             .is_none_or(|report| !report.is_stale())
     });
-    exposed.extend(started(head, inputs));
     exposed.extend(evicted(head.revision, inputs));
     let timeline = inputs.timeline(rollout, head);
     let bake = bake_time_of_head(rollout, rollout.bake_time, &exposed, inputs);
     // Its steps have judged what came before the publication.
     let is_canary = rollout.strategy == Strategy::Canary;
     let rejected = rejections::counted(rollout, head, inputs);
-    let others = inputs.staying_pinned().filter(|pod| !pod.has(head));
+
     let trial = Trial {
         allowed: rollout
             .max_rejected()
             .at_most(exposed.len() + rejected)
             .saturating_sub(rejected),
         exposed,
-        others: others
-            .filter(|_| inputs.pods.is_empty())
-            .map(|of| &of.pod)
-            .collect(),
+        has_old_pods: !groups.old.is_empty(),
         starts: starts(rollout, head, inputs),
         judged_until: is_canary.then(|| head.decided_at.as_second() - Times::REPORT_LAG),
         window: timeline.window(Arrival::Files { bake }),
         forgiven_until: timeline.forgiven_until(inputs.code()),
         allowed_each: allowed_each(rollout),
-        old_side: (inputs.workload.as_ref()).map(|_| OldSide::of(rollout, head, inputs)),
+        old_side: OldSide::of(&groups, (rollout, head), inputs),
+        is_protected: inputs.workload.is_some(),
         bake: i64::try_from(bake).unwrap_or(i64::MAX),
     };
     trial.judge()

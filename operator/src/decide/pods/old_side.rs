@@ -1,4 +1,4 @@
-//! Says whether the old pods of a protected workload fail.
+//! Says whether the pods without a change fail.
 //!
 //! They do if most of them do. Guarantees that a pod which merely starts, or which has come to wait
 //! for a node during the trial, is no evidence.
@@ -6,11 +6,11 @@
 use quorate_crds::{Rollout, head::Head};
 
 use super::{
-    Baseline, Exposure, Stage, Starts,
+    Baseline, Exposure, Groups, Stage, Starts,
     stage::{down_for, is_at_work},
 };
 use crate::{
-    decide::facts::{PinnedPod, RolloutInputs, proofs},
+    decide::facts::{RolloutInputs, proofs},
     store::Pod,
 };
 
@@ -25,15 +25,22 @@ pub struct OldSide {
     pub serves: bool,
     /// The Unix second until which most of them had incidents beside the new pods.
     pub troubled_until: Option<i64>,
+    /// The Unix second at which most of them were ready again, if they were down when the new pods
+    /// got the change.
+    pub recovered_at: Option<i64>,
 }
 
 impl OldSide {
-    /// Judges the pods that lack the published revision.
+    /// Judges the old pods of these groups.
     #[must_use]
-    pub fn of(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Self {
-        let (old, starts) = (old_pods(head, inputs), super::starts(rollout, head, inputs));
+    pub fn of(
+        groups: &Groups<'_>,
+        (rollout, head): (&Rollout, &Head),
+        inputs: &RolloutInputs,
+    ) -> Self {
+        let (old, starts) = (&groups.old, super::starts(rollout, head, inputs));
         let stalled_at = proofs::owed(head, inputs.code()).map(|stall| stall.since);
-        let began = (stalled_at.or(head.rollout_state.baking_since))
+        let began = (stalled_at.or(groups.began))
             .unwrap_or(inputs.now)
             .as_second();
         let working = old.iter().filter(|pod| is_at_work(pod)).count();
@@ -41,15 +48,14 @@ impl OldSide {
             (inputs.workload.as_ref()).is_some_and(|workload| working < workload.state.desired);
         let had_failed =
             |pod| (working == 0 || downtime(pod, starts, began).is_some()) && was_down(pod, began);
-        let first_new_pod = super::started(head, inputs)
-            .iter()
-            .map(|new| new.since)
-            .min();
+        let first_new_pod = groups.new.iter().map(|new| new.since).min();
         Self {
-            down_for: of_most(&old, |pod| downtime(pod, starts, began)),
-            had_failed: lacks_pods && of_most(&old, had_failed),
+            down_for: of_most(old, |pod| downtime(pod, starts, began)),
+            had_failed: lacks_pods && of_most(old, had_failed),
             serves: working > 0,
-            troubled_until: first_new_pod.and_then(|since| troubled_until(&old, since)),
+            troubled_until: first_new_pod
+                .and_then(|since| troubled_until(old, since, inputs.workload.is_some())),
+            recovered_at: first_new_pod.and_then(|since| of_most(old, |pod| recovery(pod, since))),
         }
     }
 
@@ -66,31 +72,22 @@ impl OldSide {
     }
 }
 
-/// The pods that have other content or another pod spec, except the last canary of a stalled
-/// release. Those without a node count only if no other is left.
-#[must_use]
-pub fn old_pods<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<&'a Pod> {
-    let stall = proofs::owed(head, inputs.code());
-    let was_canary = |pinned: &PinnedPod| {
-        pinned.has_current_code
-            && stall.is_some_and(|stall| pinned.hash.as_ref() == Some(&stall.hash))
-    };
-    let old = inputs
-        .staying_pinned()
-        .filter(|pinned| !pinned.has(head) && !was_canary(pinned));
-    let (stranded, placed): (Vec<_>, Vec<_>) = old
-        .map(|pinned| &pinned.pod)
-        .partition(|pod| Stage::of(pod) == Stage::Stranded);
-    if placed.is_empty() { stranded } else { placed }
-}
-
 /// The greatest value that more than half of the pods reach.
 fn of_most<'a, T: Ord + Default>(pods: &[&'a Pod], value: impl Fn(&'a Pod) -> T) -> T {
+    reached_by(pods.len() / 2 + 1, pods, value)
+}
+
+/// The greatest value that so many of the pods reach.
+fn reached_by<'a, T: Ord + Default>(
+    count: usize,
+    pods: &[&'a Pod],
+    value: impl Fn(&'a Pod) -> T,
+) -> T {
     let mut values: Vec<_> = pods.iter().copied().map(value).collect();
     values.sort_unstable();
     values
         .into_iter()
-        .nth_back(pods.len() / 2)
+        .nth_back(count.saturating_sub(1))
         .unwrap_or_default()
 }
 
@@ -113,11 +110,18 @@ fn was_down(pod: &Pod, since: i64) -> bool {
     was_crashing || pod.health.lasting().is_some_and(|down| down.from <= since)
 }
 
-/// Pods that were in trouble before show no outage by themselves.
-fn troubled_until(old: &[&Pod], since: i64) -> Option<i64> {
+/// Pods that were in trouble before show no outage by themselves. An outage keeps the release of a
+/// protected workload running, so it takes most of its pods. A config's change is merely rolled
+/// back and tried again, for which half of them are enough.
+pub(crate) fn troubled_until(old: &[&Pod], since: i64, is_protected: bool) -> Option<i64> {
     let mut all = old.iter().map(|pod| Exposure { pod, since });
     all.find(|pod| pod.baseline() == Baseline::Healthy && pod.troubled_until().is_some())?;
-    of_most(old, |pod| {
+    let count = if is_protected {
+        old.len() / 2 + 1
+    } else {
+        old.len().div_ceil(2)
+    };
+    reached_by(count, old, |pod| {
         let ends = pod
             .health
             .incidents
@@ -130,4 +134,11 @@ fn troubled_until(old: &[&Pod], since: i64) -> Option<i64> {
             .troubled_until()
             .max(of_earlier.filter(|end| *end > since))
     })
+}
+
+/// When a pod that was down at this Unix second became ready again, if it still is.
+fn recovery(pod: &Pod, second: i64) -> Option<i64> {
+    let earlier = (pod.health.incidents.iter()).filter(|incident| incident.from <= second);
+    let end = earlier.filter_map(|incident| incident.until).max()?;
+    (pod.ready && end > second).then_some(end)
 }

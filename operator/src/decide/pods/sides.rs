@@ -1,4 +1,4 @@
-//! Compares the new pods of a protected workload with its old ones, at the same moment.
+//! Compares the pods that have a change with those that lack it, at the same moment.
 //!
 //! | New pods | Old pods | [`Row`] |
 //! |---|---|---|
@@ -11,11 +11,11 @@
 //! outage is no part of a bake time, and that a pod spec which was halted goes on only after a
 //! whole bake time, in which the gates that it had failed have seen it work.
 
-use quorate_crds::{Gate, Rollout, head::Head};
+use quorate_crds::{Gate, RollbackCause, Rollout, head::Head};
 
-use super::{OldSide, Stage, old_pods};
+use super::{Exposure, Finding, Groups, OldSide, Stage};
 use crate::{
-    decide::facts::{RolloutInputs, Times, proofs},
+    decide::facts::{RolloutInputs, Times, Verdict, proofs},
     gates::GateError,
     store::{GateState, Wait},
 };
@@ -55,18 +55,29 @@ impl Sides {
     /// Compares the pods that have the published revision with the others.
     #[must_use]
     pub fn of(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Self {
-        let (new, finding) = (
-            super::started(head, inputs),
-            super::of_head(rollout, head, inputs),
-        );
+        let groups = Groups::of_published(head, inputs);
+        let finding = super::of_head(rollout, head, inputs);
+        Self::compare((&groups, &finding), (rollout, head), inputs)
+    }
+
+    /// Compares two groups, given what the health of the new pods says.
+    #[must_use]
+    pub fn compare(
+        (groups, finding): (&Groups<'_>, &Finding<'_>),
+        (rollout, head): (&Rollout, &Head),
+        inputs: &RolloutInputs,
+    ) -> Self {
+        let new = &groups.new;
         let wait = inputs.workload.as_ref().and_then(|workload| workload.wait);
         let longest = wait
             .filter(|wait| wait.limit > 0)
             .map_or(i64::MAX, Wait::longest_trial);
-        let needed = super::bake_time_of_head(rollout, rollout.bake_time, &new, inputs)
+        let needed = super::bake_time_of_head(rollout, rollout.bake_time, new, inputs)
             .cast_signed()
             .min(longest);
-        let tried = working_times(head, inputs).max().map(u64::cast_signed);
+        let tried = times_at_work(new.clone(), head, inputs)
+            .max()
+            .map(u64::cast_signed);
         let gates = || inputs.gates.values().filter(|gate| !gate.is_blind);
         let has_answered = |gate: &Gate| {
             let state = inputs.gates.get(&gate.name);
@@ -77,8 +88,8 @@ impl Sides {
             |gate: &GateState| Some(inputs.seconds_since(gate.passing_since?).cast_signed());
         let new_well_for = gates().map(passing_for).fold(tried, Ord::min);
         let (old, has_old_pods) = (
-            OldSide::of(rollout, head, inputs),
-            !old_pods(head, inputs).is_empty(),
+            OldSide::of(groups, (rollout, head), inputs),
+            !groups.old.is_empty(),
         );
         let old_failing_for = (gates()
             .filter(|_| has_old_pods)
@@ -106,7 +117,7 @@ impl Sides {
             .map(|exposure| exposure.pod.health.probes.readiness_notice);
         let has_lasted =
             new_well_for.min(old_failing_for) >= Some(notices.fold(Times::GRACE, i64::max));
-        let is_cure = (has_lasted && gates().all(|gate| gate.error().is_none()))
+        let is_cure = (has_lasted && gates().all(GateState::has_seen_it_work))
             || gates().any(|gate| gate.is_better);
         // A wait that is over does not begin again for a suspicion, since serving pods would count
         // as unavailable.
@@ -116,14 +127,20 @@ impl Sides {
             gate.failures > 0 || (waits && matches!(gate.error(), Some(GateError::Failing(_))))
         };
         let is_shared = finding.shared_failure().is_some() || gates().any(GateState::is_shared);
-        let row = match () {
-            () if old_failing_for.is_some() && (is_shared || tried.is_none()) => Row::Outage,
-            () if finding.is_suspect() || gates().any(fails) => Row::Failing,
-            () if is_shared => Row::Outage,
-            () if is_suspect || (waits && owed_gate.is_some()) => Row::Open,
-            () if is_cure && stall.is_none() => Row::Cure,
-            () if tried >= Some(needed + unseen) => Row::Passed,
-            () => Row::Open,
+        let row = if old_failing_for.is_some() && (is_shared || tried.is_none()) {
+            Row::Outage
+        } else if finding.is_suspect() || gates().any(fails) {
+            Row::Failing
+        } else if is_shared {
+            Row::Outage
+        } else if is_suspect || (waits && owed_gate.is_some()) {
+            Row::Open
+        } else if is_cure && stall.is_none() {
+            Row::Cure
+        } else if tried >= Some(needed + unseen) {
+            Row::Passed
+        } else {
+            Row::Open
         };
         Self {
             row,
@@ -134,18 +151,39 @@ impl Sides {
             owed_gate,
         }
     }
+
+    /// The verdict if both sides fail a gate, and the old pods have done so for this many seconds.
+    #[must_use]
+    pub fn shared_gate_failure(&self, seconds: i64, inputs: &RolloutInputs) -> Option<Verdict> {
+        let (name, state) = inputs.gates.iter().find(|(_, state)| state.is_shared())?;
+        let reason = format!("gate {name}: {}", state.error()?);
+        (self.old_failing_for >= Some(seconds)).then_some(Verdict {
+            cause: RollbackCause::SharedOutage,
+            reason,
+        })
+    }
 }
 
-/// For each new pod that works, the seconds since the latest of these: the beginning of the trial,
-/// the pod's first readiness, its last failure, and an outage that a gate has seen.
+/// For each working pod that has started on the published content, the seconds since the latest of
+/// these: the beginning of the trial, the pod's first readiness, its last failure, and an outage
+/// that a gate has seen.
 pub fn working_times(head: &Head, inputs: &RolloutInputs) -> impl Iterator<Item = u64> {
+    times_at_work(super::started(head, inputs), head, inputs)
+}
+
+/// The same for any new pods. The time of a pod with a sidecar begins with its switch of files.
+fn times_at_work<'a>(
+    new: Vec<Exposure<'a>>,
+    head: &Head,
+    inputs: &'a RolloutInputs,
+) -> impl Iterator<Item = u64> + use<'a> {
     let outages = inputs.gates.values().map(|gate| gate.shared_at);
     let earliest = outages
         .fold(head.rollout_state.baking_since, Ord::max)
         .unwrap_or_default();
-    let started = super::started(head, inputs).into_iter();
-    let working =
-        started.filter(|exposure| matches!(Stage::of(exposure.pod), Stage::Ready | Stage::Resting));
+    let working = new
+        .into_iter()
+        .filter(|exposure| matches!(Stage::of(exposure.pod), Stage::Ready | Stage::Resting));
     working.filter_map(move |exposure| {
         let health = &exposure.pod.health;
         let ready = health.start.ready?;
@@ -153,7 +191,10 @@ pub fn working_times(head: &Head, inputs: &RolloutInputs) -> impl Iterator<Item 
             incident.from > ready.at && (incident.is_crash() || exposure.is_overdue(incident))
         });
         let ends = failures.map(|failure| failure.seen_at + health.length(failure));
-        let since = ends.fold(ready.seen_at.max(earliest.as_second()), i64::max);
+        let mut since = ends.fold(ready.seen_at.max(earliest.as_second()), i64::max);
+        if health.origin.is_none() {
+            since = since.max(exposure.since).max(health.changed_at);
+        }
         Some(u64::try_from(inputs.now.as_second() - since).unwrap_or_default())
     })
 }

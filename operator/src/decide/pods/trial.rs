@@ -21,8 +21,8 @@ use crate::{
 pub struct Trial<'a> {
     /// The pods that have the revision.
     pub exposed: Vec<Exposure<'a>>,
-    /// The pods that do not.
-    pub others: Vec<&'a Pod>,
+    /// Whether other pods lack it.
+    pub has_old_pods: bool,
     /// Incidents before this Unix second were judged already.
     pub judged_until: Option<i64>,
     /// The time in which later ones count.
@@ -37,8 +37,10 @@ pub struct Trial<'a> {
     pub allowed_each: IntOrPercent,
     /// What is expected of pods that have started on the revision.
     pub starts: Starts,
-    /// How the others do, if they are a protected workload's.
-    pub old_side: Option<OldSide>,
+    /// How the pods without it do.
+    pub old_side: OldSide,
+    /// Whether the pods are a protected workload's.
+    pub is_protected: bool,
 }
 
 /// What one pod says about the revision.
@@ -88,7 +90,8 @@ impl<'a> Trial<'a> {
     /// Hears each pod.
     #[must_use]
     pub fn judge(&self) -> Finding<'a> {
-        let outage_end = self.outage_end();
+        let outage_end =
+            (self.old_side.troubled_until).map(|end| end.saturating_add(Times::OUTAGE_SPREAD));
         let hear = |one: &Exposure<'a>| Witness {
             exposure: *one,
             evidence: self.evidence(*one, outage_end),
@@ -100,23 +103,25 @@ impl<'a> Trial<'a> {
             window: self.window,
             allowed: self.allowed,
             allowed_each: self.allowed_each,
-            is_protected: self.old_side.is_some(),
+            is_protected: self.is_protected,
         }
     }
 
-    /// Until when the pods without the revision had an outage. Among pods with a sidecar, incidents
-    /// of half of the healthy ones are enough, since their change is merely withdrawn.
-    fn outage_end(&self) -> Option<i64> {
-        if let Some(old) = self.old_side {
-            return Some(old.troubled_until?.saturating_add(Times::OUTAGE_SPREAD));
-        }
-        let since = self.exposed.iter().map(|pod| pod.since).min()?;
-        let others = self.others.iter().map(|pod| Exposure { pod, since });
-        let controls = others.filter(|pod| pod.baseline() == Baseline::Healthy);
-        let ends: Vec<_> = controls.map(Exposure::troubled_until).collect();
-        let troubled = ends.iter().flatten();
-        let end = troubled.clone().max()?.saturating_add(Times::OUTAGE_SPREAD);
-        (troubled.count() * 2 >= ends.len()).then_some(end)
+    /// Whether a pod that was down together with the old pods stays down after their recovery.
+    fn is_left_behind(&self, one: Exposure<'a>) -> bool {
+        let (health, Some(recovered_at)) = (&one.pod.health, self.old_side.recovered_at) else {
+            return false;
+        };
+        let patience = Times::STRAY + health.probes.startup + health.probes.recovery;
+        let since_recovery = Exposure {
+            since: recovered_at,
+            ..one
+        };
+        let has_had_its_try = !health.is_backing_off || since_recovery.has_crashed_anew();
+        let was_down = health
+            .lasting()
+            .is_some_and(|down| down.from <= recovered_at);
+        was_down && has_had_its_try && health.listed_at >= recovered_at + patience
     }
 
     fn is_own(&self, incident: &Incident) -> bool {
@@ -179,6 +184,13 @@ impl<'a> Trial<'a> {
                 Baseline::Unhealthy if let Some(how) = one.inherited_failure() => {
                     return Evidence::Failed(how);
                 }
+                Baseline::Unhealthy if self.is_left_behind(one) => {
+                    let name = &one.pod.name;
+                    return Evidence::Failed(format!("{name} did not recover with the other pods"));
+                }
+                Baseline::Unhealthy if one.unproven_failure().is_some() => {
+                    return Evidence::Suspect;
+                }
                 Baseline::Unhealthy if !is_steady => return Evidence::Excused,
                 Baseline::Unhealthy | Baseline::Unknown => return unproven,
             }
@@ -198,7 +210,7 @@ impl<'a> Trial<'a> {
         match outage_end.filter(|end| incident.from < *end && !has_outlasted(*end)) {
             Some(_) if is_steady => Evidence::Sound,
             Some(_) => Evidence::Shared,
-            None if !self.others.is_empty()
+            None if self.has_old_pods
                 && health.listed_at - incident.seen_at < Times::CONFIRMATION =>
             {
                 Evidence::Suspect
@@ -262,6 +274,66 @@ impl<'a> Finding<'a> {
             cause: self.cause(),
             reason,
         })
+    }
+
+    /// Why a canary step without the health gate fails: more pods than may were healthy, and crash
+    /// again and again. One crash is not enough, since some applications reload by a restart.
+    #[must_use]
+    pub fn crash_loop(&self) -> Option<Verdict> {
+        let loops = |witness: &&Witness<'_>| {
+            let has_failed = matches!(witness.evidence, Evidence::Failed(_) | Evidence::Shared);
+            // A list shows only the last crash, but a run that began on the new files was not the first to end.
+            has_failed && (witness.crashes > 1 || witness.exposure.has_crashed_anew())
+        };
+        let looping: Vec<_> = self.witnesses.iter().filter(loops).collect();
+        let (failed, total, allowed) = (looping.len(), self.witnesses.len(), self.allowed);
+        if failed <= allowed {
+            return None;
+        }
+        let how = name_list(looping.iter().filter_map(|witness| witness.failure()));
+        if how.is_empty() {
+            return self.shared_failure();
+        }
+        Some(Verdict {
+            cause: RollbackCause::Crashed,
+            reason: format!(
+                "{failed} of {total} pods keep crashing with it (allowed: {allowed}): {how}"
+            ),
+        })
+    }
+
+    /// What such a step waits for: more pods than may fail have crashed, and may do so again.
+    #[must_use]
+    pub fn recent_crashes(&self) -> Option<String> {
+        let may_loop = |witness: &&Witness<'_>| {
+            let Witness {
+                exposure, evidence, ..
+            } = witness;
+            let since = exposure.pod.health.unproven_since.unwrap_or(exposure.since);
+            let has_crashed = Exposure { since, ..*exposure }
+                .incidents()
+                .any(Incident::is_crash);
+            let is_heard = !matches!(evidence, Evidence::Sound | Evidence::Excused);
+            is_heard && has_crashed && !exposure.is_steady(0)
+        };
+        let crashed = self.witnesses.iter().filter(may_loop);
+        let names: Vec<_> = crashed
+            .map(|witness| witness.exposure.pod.name.as_str())
+            .collect();
+        (names.len() > self.allowed)
+            .then(|| format!("crashed lately: {}", name_list(names.into_iter())))
+    }
+
+    /// Whether the pods that have failed were down before they got the revision, and have not
+    /// started on it since. They may have stayed down on any files.
+    #[must_use]
+    pub fn has_only_old_failures(&self) -> bool {
+        let was_broken = |failed: Exposure<'_>| {
+            !failed.is_judged_by_start()
+                && failed.baseline() == Baseline::Unhealthy
+                && !failed.has_crashed_anew()
+        };
+        self.has_failures() && self.failed().all(was_broken)
     }
 
     /// Names the gate `podsReady` in one of its verdicts, if the user knows of it.
@@ -430,7 +502,7 @@ impl<'a> Finding<'a> {
         };
         let unwitnessed = || {
             let text = "held, since its pods were unhealthy before it";
-            let remedy = "`kubectl quorate promote --force` skips the wait, and `undo` takes the change back";
+            let remedy = "`kubectl quorate undo` rolls the change back, and `promote --force` gives it to all pods untried";
             let text = about(Evidence::Excused, text)?;
             (self.with(Evidence::Sound).next().is_none()).then(|| format!("{text}; {remedy}"))
         };

@@ -6,8 +6,8 @@
 use quorate_crds::{Rollout, UsualExit, head::Head};
 
 use crate::{
-    decide::facts::{RolloutInputs, Times},
-    store::health::{ExitCause, Incident},
+    decide::facts::{Arrival, RolloutInputs, Times, Window},
+    store::health::{ExitCause, Incident, PodHealth},
 };
 
 /// The most exits that a head keeps.
@@ -38,16 +38,29 @@ pub fn before_change(head: &Head, inputs: &RolloutInputs) -> Vec<UsualExit> {
         .pinned
         .iter()
         .filter(|pinned| inputs.is_proven(pinned, head));
-    let pods: Vec<_> = proven.map(|pinned| &pinned.pod.health).collect();
+    let readers = inputs
+        .following()
+        .filter(|(_, report)| report.has_files_of(head.revision));
+    let pods: Vec<_> = (proven.map(|pinned| &pinned.pod))
+        .chain(readers.map(|(pod, _)| pod))
+        .map(|pod| &pod.health)
+        .collect();
+    // A run that has seen other files may have ended because of them.
+    let with_these_files = |health: &PodHealth| {
+        let is_unchanged =
+            |end: &&Incident| end.exit.as_ref().map(|exit| exit.started_at) >= health.switched_at;
+        health
+            .ends()
+            .filter(is_unchanged)
+            .filter_map(after_work)
+            .collect::<Vec<_>>()
+    };
     let runs = pods
         .iter()
         .filter_map(|health| Some(health.listed_at - health.start.running_since?));
     let longest_run = runs.max().unwrap_or_default();
     let mut all = head.rollout_state.health.usual_exits.clone();
-    all.extend(
-        pods.iter()
-            .flat_map(|health| health.ends().filter_map(after_work)),
-    );
+    all.extend(pods.iter().copied().flat_map(with_these_files));
     all.retain(|exit| exit.seconds.saturating_mul(SPREAD) >= longest_run);
     all.sort();
     all.dedup_by(|longer, shorter| is_alike(longer, shorter));
@@ -65,25 +78,35 @@ pub fn excuse(inputs: &mut RolloutInputs, rollout: &Rollout, head: &Head) {
     if usual.is_empty() {
         return;
     }
-    let window = super::starts(rollout, head, inputs).window;
+    let window = if inputs.workload.is_some() {
+        super::starts(rollout, head, inputs).window
+    } else if head.rollout_state.rollout.is_some() {
+        Window::Open
+    } else {
+        let bake = rollout.bake_time.map_or(0, quorate_crds::Span::seconds);
+        inputs
+            .timeline(rollout, head)
+            .window(Arrival::Files { bake })
+    };
     let is_usual = |exit: UsualExit| {
         usual.iter().any(|usual| {
             is_alike(usual, &exit) && exit.seconds.saturating_mul(SPREAD) >= usual.seconds
         })
     };
-    let pods = inputs
-        .pinned
-        .iter_mut()
-        .map(|pinned| &mut pinned.pod.health);
-    for end in pods
-        .filter(|health| health.start.ready.is_some())
-        .flat_map(|health| &mut health.incidents)
-    {
-        if window.covers(end.from)
-            && after_work(end).is_some_and(is_usual)
-            && let Some(exit) = &mut end.exit
-        {
-            exit.cause = ExitCause::Finished;
+    let pinned = inputs.pinned.iter_mut().map(|pinned| &mut pinned.pod);
+    let pods = pinned.chain(&mut inputs.pods).map(|pod| &mut pod.health);
+    for health in pods.filter(|health| health.start.ready.is_some()) {
+        let switched_at = health.switched_at;
+        for end in &mut health.incidents {
+            let follows_switch =
+                switched_at.is_some_and(|at| (at..at + Times::GRACE).contains(&end.from));
+            if window.covers(end.from)
+                && !follows_switch
+                && after_work(end).is_some_and(is_usual)
+                && let Some(exit) = &mut end.exit
+            {
+                exit.cause = ExitCause::Finished;
+            }
         }
     }
 }

@@ -103,6 +103,12 @@ impl<'a> Victims<'a> {
         })
     }
 
+    /// Whether most pods are down. A change may be their cure, so it must not wait for them.
+    #[must_use]
+    pub fn are_most_pods_down(self) -> bool {
+        self.staying().filter(|pod| !pod.ready).count() * 2 > self.staying().count()
+    }
+
     /// Why no healthy pod may try a candidate now.
     #[must_use]
     pub fn obstacle(self) -> Option<String> {
@@ -114,9 +120,7 @@ impl<'a> Victims<'a> {
             awaits_successors && is_down && self.is_successor(pod)
         });
         let names = name_list(self.down().chain(starting).map(|pod| pod.name.as_str()));
-        (!names.is_empty()).then(|| {
-            format!(
-                "held, since pods have not recovered from the last rollback: {names}; delete those that \
+        (!names.is_empty() && !self.are_most_pods_down()).then(|| { format!( "held, since pods have not recovered from the last rollback: {names}; delete those that \
                  stay broken, or go on with `kubectl quorate promote`"
             )
         })

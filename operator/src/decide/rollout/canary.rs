@@ -1,12 +1,15 @@
 //! The strategy Canary: a few pods, the canary pods, run the candidate first, in steps.
 //!
-//! A step chooses its canary pods among those of `spec.selector` that report ([`selection`]).
+//! A step chooses its canary pods among those that report ([`selection`]).
 //! Pods created during a step run the published revision until the next step.
 //!
 //! A step is complete when the canary pods applied the candidate, the bake time is over and every
 //! gate passed. Stale pods are not chosen. Pods that do not report are ignored after a while, but
 //! only as long as more than half of the canary pods applied the candidate. In a large cluster some
 //! pod is usually unable to report, but a few pods must not speak for many.
+//!
+//! A step waits while the old pods fail a gate too, and ends early if its pods are well while the
+//! old ones fail ([`Sides`]). Without the health gate, only a pod that keeps crashing fails a step.
 //!
 //! With the health gate, one more step follows if a workload has had no canary pod. It comes last,
 //! because a pause must not follow pods that its author did not choose, and fifty workloads of one
@@ -16,18 +19,25 @@ use std::borrow::Cow;
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ActiveRollout, IntOrPercent, ReplicaState, RollbackCause, Rollout, RolloutMode, Step,
+    ActiveRollout, Cure, IntOrPercent, ReplicaState, RollbackCause, Rollout, RolloutMode, Step,
+    Strategy, head::Head,
 };
 
-use super::{Evaluation, RolloutOutcome, selection};
+use super::{
+    Evaluation, RolloutOutcome,
+    selection::{self, Choice},
+};
 use crate::{
     decide::{
         facts::{
             Progress, RolloutInputs, Times, Verdict,
             words::{name_list, rejection_reasons, rough_duration},
         },
-        pods::{self, Finding, Victims},
-        verdict::gates::{Bake, GateResults},
+        pods::{self, Finding, Groups, Row, Sides, Victims},
+        verdict::{
+            gates::{Bake, GateResults},
+            offers,
+        },
     },
     store::{Pod, Refuser, ReplicaReport, health::Lifetime},
 };
@@ -43,6 +53,23 @@ struct Tally<'a> {
 }
 
 impl Tally<'_> {
+    /// The verdict of the pods that reject the candidate, of which `allowed` may.
+    fn refusal(&self, allowed: usize) -> Verdict {
+        let (rejected, total) = (self.rejected.len(), self.selected);
+        let reasons = rejection_reasons(self.rejected.iter().copied());
+        let by_check = |report: &&ReplicaReport| report.reload.refused_by == Some(Refuser::Check);
+        Verdict {
+            cause: if self.rejected.iter().any(by_check) {
+                RollbackCause::RefusedByCanary
+            } else {
+                RollbackCause::Rejected
+            },
+            reason: format!(
+                "{rejected} of {total} pods rejected it (allowed: {allowed}): {reasons}"
+            ),
+        }
+    }
+
     fn has_applied(&self) -> bool {
         self.waiting.is_empty() && !self.applied.is_empty() && self.silent * 2 < self.selected
     }
@@ -95,12 +122,16 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
     tally
 }
 
-/// The rules of a step. The one after the last is for the workloads without a canary pod.
+/// The rules of a step. The one after the last is for the workloads without a canary pod. Under a
+/// strategy without steps, it is the one pod of an offer.
 #[must_use]
 pub fn rules_of_step(rollout: &Rollout, index: usize) -> Option<Cow<'_, Step>> {
     let of_workloads = || Step {
         pods: Some(IntOrPercent::Count(1)),
-        bake_time: rollout.steps.iter().rev().find_map(|step| step.bake_time),
+        bake_time: match rollout.strategy {
+            Strategy::Canary => rollout.steps.iter().rev().find_map(|step| step.bake_time),
+            Strategy::Immediate | Strategy::Quorum => rollout.bake_time,
+        },
         ..Step::default()
     };
     let own = rollout.steps.get(index).map(Cow::Borrowed);
@@ -110,18 +141,18 @@ pub fn rules_of_step(rollout: &Rollout, index: usize) -> Option<Cow<'_, Step>> {
 /// What the health of the pods says of a candidate, if no failure were tolerated.
 #[must_use]
 pub fn findings_of_step<'a>(
-    rollout: &Rollout,
+    (rollout, head): (&Rollout, &Head),
     active: &ActiveRollout,
     inputs: &'a RolloutInputs,
 ) -> Finding<'a> {
     let rules = rules_of_step(rollout, active.mode.step().unwrap_or_default());
     let asked = rules.and_then(|rules| rules.bake_time);
     let bake = pods::bake_time(rollout, asked, &pods::canaries(active, inputs));
-    pods::of_candidate(rollout, active, (bake, 0), inputs)
+    pods::of_candidate((rollout, head), active, (bake, 0), inputs)
 }
 
 pub(super) fn evaluate(
-    rollout: &Rollout,
+    (rollout, head): (&Rollout, &Head),
     active: &ActiveRollout,
     inputs: &RolloutInputs,
 ) -> Evaluation {
@@ -133,15 +164,24 @@ pub(super) fn evaluate(
     let own = tally(active, rules, inputs);
     let tally = tally(active, &Step::default(), inputs);
     let (total, accepted, rejected) = (tally.selected, tally.applied.len(), tally.rejected.len());
-    let bake = pods::bake_time(rollout, rules.bake_time, &pods::canaries(active, inputs));
-    let limit = bake + rollout.progress_deadline().seconds();
+    let groups = Groups::of_candidate(active, inputs);
+    let full_bake = pods::bake_time(rollout, rules.bake_time, &groups.new);
+    let cure = Cure {
+        revision: active.proposal.revision,
+        step: index,
+    };
+    let is_cured = head.rollout_state.health.cure == Some(cure);
+    let bake = if is_cured { 0 } else { full_bake };
+    let limit = full_bake + rollout.progress_deadline().seconds();
     let remaining = limit.saturating_sub(inputs.seconds_since(active.since));
     let all_applied = rules.pause.is_none() && tally.has_applied() && own.has_applied();
-    // A bake time that began before the step was resumed does not count.
+    // A bake time that began before the step was resumed, or before an outage, does not count.
     let baking_since = inputs
         .baking_since
         .filter(|at| *at >= active.since)
         .map_or(inputs.now, |at| at.min(inputs.now));
+    let outages = inputs.gates.values().filter_map(|gate| gate.shared_at);
+    let baking_since = outages.fold(baking_since, Ord::max);
     let steps = rollout.steps.len().max(index + 1);
     let progress = Progress {
         total,
@@ -157,32 +197,21 @@ pub(super) fn evaluate(
 
     let allowed = rollout.max_rejected().at_most(total);
     if rejected > allowed {
-        let reasons = rejection_reasons(tally.rejected.iter().copied());
-        let reason = format!(
-            "{step_name}: {rejected} of {total} pods rejected it (allowed: {allowed}): {reasons}"
-        );
-        let by_check = |report: &&ReplicaReport| report.reload.refused_by == Some(Refuser::Check);
-        let cause = if tally.rejected.iter().any(by_check) {
-            RollbackCause::RefusedByCanary
-        } else {
-            RollbackCause::Rejected
-        };
-        return (
-            RolloutOutcome::RollBack(Verdict { cause, reason }),
-            progress,
-        );
+        let verdict = tally.refusal(allowed).within(&step_name);
+        return (RolloutOutcome::RollBack(verdict), progress);
     }
     // A pod that crashes on its reload never reports that it has applied the candidate.
     let health = pods::of_candidate(
-        rollout,
+        (rollout, head),
         active,
         (bake, allowed.saturating_sub(rejected)),
         inputs,
     );
-    let failure = health.blame().or_else(|| health.shared_failure());
-    if let Some((gate, blame)) = rollout.health_gate().zip(failure) {
-        let verdict = blame.within(&format!("{step_name}: gate {}", gate.name));
-        return (RolloutOutcome::RollBack(verdict), progress);
+    if let Some(verdict) = verdict_of_health(rollout, &health) {
+        return (
+            RolloutOutcome::RollBack(verdict.within(&step_name)),
+            progress,
+        );
     }
     if inputs.control.promote == Some(active.proposal.revision) {
         return (RolloutOutcome::Accept, progress);
@@ -192,6 +221,12 @@ pub(super) fn evaluate(
         active,
         inputs,
         tally,
+        choice: Choice {
+            head,
+            proposal: &active.proposal,
+            inputs,
+        },
+        sides: Sides::compare((&groups, &health), (rollout, head), inputs),
         health,
         aftermath: Victims::of(inputs).and_then(Victims::obstacle),
         index,
@@ -210,13 +245,23 @@ pub(super) fn evaluate(
     }
 }
 
+fn verdict_of_health(rollout: &Rollout, health: &Finding<'_>) -> Option<Verdict> {
+    let Some(gate) = rollout.health_gate() else {
+        return health.crash_loop();
+    };
+    let verdict = health.blame().or_else(|| health.shared_failure())?;
+    Some(health.by_gate(&gate.name, verdict))
+}
+
 /// A step, with what its pods report.
 struct RunningStep<'a> {
     rollout: &'a Rollout,
     active: &'a ActiveRollout,
     inputs: &'a RolloutInputs,
     tally: Tally<'a>,
+    choice: Choice<'a>,
     health: Finding<'a>,
+    sides: Sides,
     /// Why the step must spare healthy pods.
     aftermath: Option<String>,
     index: usize,
@@ -262,11 +307,35 @@ impl RunningStep<'_> {
             pods: &pods,
         };
         let mut results = bake.evaluate(&self.rollout.gates, self.is_late(), self.inputs);
-        if let Some(gate) = self.rollout.health_gate() {
-            results.add_health(gate, &self.health);
+        match self.rollout.health_gate() {
+            Some(gate) => results.add_health(gate, &self.health),
+            None => results.unmet.extend(self.health.recent_crashes()),
         }
+        results.failure = results.failure.or_else(|| self.outage());
         results.unmet.extend(self.aftermath.clone());
         results
+    }
+
+    /// The verdict of an outage that the step no longer waits out. If the old pods had passed the
+    /// gate, the candidate may have caused it. Otherwise it may be their cure, and stays until the
+    /// deadline.
+    fn outage(&self) -> Option<Verdict> {
+        let mut gates = self.inputs.gates.values();
+        let began_in_this_step = gates.any(|gate| gate.is_shared() && gate.old_passed_at.is_some());
+        let patience = if self.remaining == 0
+            && self
+                .rollout
+                .steps
+                .get(self.index)
+                .is_none_or(|step| step.pause.is_none())
+        {
+            0
+        } else if began_in_this_step {
+            Times::SHARED_OUTAGE
+        } else {
+            return None;
+        };
+        self.sides.shared_gate_failure(patience, self.inputs)
     }
 
     /// Handles a step without canary pods: they ended, are stale, or none has reported yet. It
@@ -286,20 +355,23 @@ impl RunningStep<'_> {
         let was_shown = selection::has_pods(&active.mode) && !had_victims;
         let (wanted, late) = if rules.is_targeted() {
             (
-                "with the step's labels, zones and nodes",
+                " with the step's labels, zones and nodes",
                 "no pod with the step's labels, zones and nodes ran it",
             )
         } else {
-            (
-                "of spec.selector",
-                "every pod that ran it ended or became stale",
-            )
+            ("", "every pod that ran it ended or became stale")
         };
         if was_shown && self.remaining == 0 {
             let reason = format!("{step_name}: {late} within {}", rollout.progress_deadline());
             return (RolloutOutcome::TimeOut(reason), progress);
         }
-        let mode = self.select(self.index, rules);
+        let mode = self.choice.first_pods(self.chosen(), (self.index, rules));
+        if was_shown && selection::awaits_successor(active, &mode, inputs) {
+            progress.message = format!(
+                "{step_name}: waiting for the successor of its canary pod, since the only other pod that is ready must keep serving"
+            );
+            return (RolloutOutcome::Wait, progress);
+        }
         if mode != active.mode {
             progress.message = format!(
                 "{step_name}: choosing other canary pods: the former ones ended or are stale"
@@ -317,7 +389,7 @@ impl RunningStep<'_> {
         progress.message = match &self.aftermath {
             Some(aftermath) => format!("{step_name}: {aftermath}"),
             None => format!(
-                "{step_name}: no pod {wanted} reports that it follows the published Secret, so none can run it"
+                "{step_name}: no pod{wanted} reports that it follows the published Secret, so none can run it"
             ),
         };
         (RolloutOutcome::Wait, progress)
@@ -372,7 +444,21 @@ impl RunningStep<'_> {
         let (counts, unmet) = (self.counts(), gates.unmet.join("; "));
         progress.gates_due = gates.due;
         progress.recheck_after = Some(gates.recheck_after);
-        if gates.remaining > 0 {
+        let shared = self.inputs.gates.iter().find(|(_, gate)| gate.is_shared());
+        if let Some((name, error)) = shared.and_then(|(name, gate)| Some((name, gate.error()?))) {
+            progress.message =
+                format!("{counts}, waiting for the end of an outage; gate {name}: {error}");
+            (RolloutOutcome::Wait, progress)
+        } else if gates.remaining > 0
+            && self.sides.row == Row::Cure
+            && self.sides.new_well_for >= Some(Times::GRACE)
+        {
+            let cure = Cure {
+                revision: self.active.proposal.revision,
+                step: self.index,
+            };
+            (RolloutOutcome::Cure(cure), progress)
+        } else if gates.remaining > 0 {
             progress.message = format!("{counts}, baking {} more", rough_duration(gates.remaining));
             (RolloutOutcome::Wait, progress)
         } else if unmet.is_empty() {
@@ -426,14 +512,7 @@ impl RunningStep<'_> {
     /// Begins the next step, or accepts the candidate after the last one.
     fn complete(&self, mut progress: Progress) -> Evaluation {
         progress.message = format!("{}; the step is complete", self.counts());
-        let (steps, index) = (&self.rollout.steps, self.index + 1);
-        let mode = steps.get(index).map(|rules| self.select(index, rules));
-        let mode = mode.or_else(|| {
-            self.rollout
-                .health_gate()
-                .filter(|_| index == steps.len())?;
-            selection::for_other_workloads(self.active, index, self.inputs)
-        });
+        let mode = self.after_offer().or_else(|| self.next_step());
         let Some(mode) = mode else {
             return (RolloutOutcome::Accept, progress);
         };
@@ -445,14 +524,34 @@ impl RunningStep<'_> {
         (RolloutOutcome::Update(next), progress)
     }
 
-    fn select(&self, index: usize, rules: &Step) -> RolloutMode {
-        let ActiveRollout { mode, proposal, .. } = self.active;
-        // The first pods to report decide how they are named.
-        let mode = if selection::has_pods(mode) {
-            mode.clone()
+    /// What follows when one pod has accepted an offer: the vote, or the rest of the first step.
+    fn after_offer(&self) -> Option<RolloutMode> {
+        offers::running(self.choice.head, &self.active.proposal.hash)?;
+        if self.rollout.strategy == Strategy::Quorum {
+            return Some(RolloutMode::Vote);
+        }
+        let first = self.rollout.steps.first().filter(|_| self.index == 0)?;
+        let mode = self.choice.extend(self.chosen(), (0, first));
+        (mode != self.active.mode).then_some(mode)
+    }
+
+    fn next_step(&self) -> Option<RolloutMode> {
+        let (steps, index) = (&self.rollout.steps, self.index + 1);
+        match steps.get(index) {
+            Some(rules) => Some(self.choice.extend(self.chosen(), (index, rules))),
+            None if index == steps.len() && self.rollout.health_gate().is_some() => {
+                selection::for_other_workloads(self.active, index, self.inputs)
+            }
+            None => None,
+        }
+    }
+
+    /// The canary pods so far. The first pods to report decide how they are named.
+    fn chosen(&self) -> RolloutMode {
+        if selection::has_pods(&self.active.mode) {
+            self.active.mode.clone()
         } else {
             selection::nobody(self.rollout, self.inputs)
-        };
-        selection::extend(mode, (index, rules), &proposal.uid, self.inputs)
+        }
     }
 }

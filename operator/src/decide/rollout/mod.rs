@@ -13,10 +13,17 @@ mod quorum;
 pub(super) mod records;
 mod selection;
 
-use quorate_crds::{ActiveRollout, ContentRef, Rollout, RolloutMode, Strategy, head::hex};
+use quorate_crds::{
+    ActiveRollout, ContentRef, Cure, Rollout, RolloutMode, Strategy,
+    head::{Head, hex},
+};
 use sha2::{Digest, Sha256};
 
-use super::facts::{Progress, RolloutInputs, Times, Verdict};
+use self::selection::Choice;
+use super::{
+    facts::{Progress, RolloutInputs, Times, Verdict},
+    verdict::offers,
+};
 
 pub use canary::{findings_of_step, rules_of_step};
 
@@ -27,6 +34,8 @@ pub enum RolloutOutcome {
     Wait,
     /// Change the rollout state: begin the next step, pause or resume.
     Update(ActiveRollout),
+    /// End the bake time of this step, since the candidate cures failing pods.
+    Cure(Cure),
     /// Publish the candidate.
     Accept,
     /// Roll the candidate back, since pods or gates rejected it or a user aborted it.
@@ -40,7 +49,11 @@ pub type Evaluation = (RolloutOutcome, Progress);
 
 /// Evaluates the active rollout.
 #[must_use]
-pub fn evaluate(rollout: &Rollout, active: &ActiveRollout, inputs: &RolloutInputs) -> Evaluation {
+pub fn evaluate(
+    (rollout, head): (&Rollout, &Head),
+    active: &ActiveRollout,
+    inputs: &RolloutInputs,
+) -> Evaluation {
     let revision = active.proposal.revision;
     // The clock stands still during a pause.
     let at_pause = active.paused.then(|| RolloutInputs {
@@ -51,7 +64,7 @@ pub fn evaluate(rollout: &Rollout, active: &ActiveRollout, inputs: &RolloutInput
     let (outcome, mut progress) = match active.mode {
         RolloutMode::Vote => quorum::evaluate(rollout, active, at_pause),
         RolloutMode::CanaryStep { .. } | RolloutMode::CanaryPods { .. } => {
-            canary::evaluate(rollout, active, at_pause)
+            canary::evaluate((rollout, head), active, at_pause)
         }
     };
     if inputs.control.abort == Some(revision) {
@@ -95,7 +108,10 @@ pub fn evaluate(rollout: &Rollout, active: &ActiveRollout, inputs: &RolloutInput
         return (RolloutOutcome::Wait, progress);
     }
     if inputs.is_for_restarts() && inputs.staying_pinned().next().is_some() {
-        return (for_restarts(rollout, active, outcome, inputs), progress);
+        return (
+            for_restarts((rollout, head), active, outcome, inputs),
+            progress,
+        );
     }
     (outcome, progress)
 }
@@ -103,7 +119,7 @@ pub fn evaluate(rollout: &Rollout, active: &ActiveRollout, inputs: &RolloutInput
 /// Pinned pods cannot run a candidate, so their restarts try the revision after its publication,
 /// under the same gates. Only pause steps come before that.
 fn for_restarts(
-    rollout: &Rollout,
+    (rollout, head): (&Rollout, &Head),
     active: &ActiveRollout,
     outcome: RolloutOutcome,
     inputs: &RolloutInputs,
@@ -114,7 +130,12 @@ fn for_restarts(
         None => RolloutOutcome::Accept,
         Some((index, _)) if index == current => outcome,
         Some(pause) => RolloutOutcome::Update(ActiveRollout {
-            mode: selection::extend(active.mode.clone(), pause, &active.proposal.uid, inputs),
+            mode: Choice {
+                head,
+                proposal: &active.proposal,
+                inputs,
+            }
+            .extend(active.mode.clone(), pause),
             since: inputs.now,
             ..active.clone()
         }),
@@ -124,20 +145,23 @@ fn for_restarts(
 /// The first state of a candidate's rollout, or `None` for a strategy without candidates.
 #[must_use]
 pub fn begin(
-    rollout: &Rollout,
+    (rollout, head): (&Rollout, &Head),
     proposal: ContentRef,
     inputs: &RolloutInputs,
 ) -> Option<ActiveRollout> {
+    let is_offer = offers::running(head, &proposal.hash).is_some();
     let mode = match rollout.strategy {
-        Strategy::Immediate => return None,
-        Strategy::Quorum => RolloutMode::Vote,
-        Strategy::Canary => {
-            let first = (0, rollout.steps.first()?);
-            selection::extend(
-                selection::nobody(rollout, inputs),
-                first,
-                &proposal.uid,
+        Strategy::Immediate if !is_offer => return None,
+        Strategy::Quorum if !is_offer => RolloutMode::Vote,
+        Strategy::Immediate | Strategy::Quorum | Strategy::Canary => {
+            let choice = Choice {
+                head,
+                proposal: &proposal,
                 inputs,
+            };
+            choice.first_pods(
+                selection::nobody(rollout, inputs),
+                (0, &*rules_of_step(rollout, 0)?),
             )
         }
     };

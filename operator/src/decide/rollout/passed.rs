@@ -27,6 +27,13 @@ pub fn is_open(head: &Head) -> bool {
     head.last_passed() != Some(head.revision)
 }
 
+/// Whether the steps of the published revision ended early, because it cured failing pods. The
+/// configs that wait for it have no such need, so it has yet to bake for them.
+#[must_use]
+pub fn was_cut_short(head: &Head) -> bool {
+    (head.rollout_state.health.cure).is_some_and(|cure| cure.revision == head.revision)
+}
+
 /// Whether the evidence ends the open trial of the published revision.
 #[must_use]
 pub fn passes(spec: &DistributedConfigSpec, head: &Head, inputs: &RolloutInputs) -> bool {
@@ -50,7 +57,7 @@ pub fn passes(spec: &DistributedConfigSpec, head: &Head, inputs: &RolloutInputs)
     let mut pods = pods::readers(head, inputs);
     pods.extend(pods::started(head, inputs));
     let is_witnessed = if pods.is_empty() {
-        !spec.selects_pods()
+        !spec.expects_pods()
             && state.blamed.is_none()
             && inputs.seconds_since(head.decided_at) >= bake
     } else {
@@ -106,7 +113,7 @@ pub fn open_trial(
     let is_untried = match head.restored {
         Some(_) if is_pin => !passed.is_some_and(|passed| was_good(&head.hash, passed, log)),
         Some(source) => is_open(before) && passed.is_none_or(|passed| source > passed),
-        None => head.rollout_state.baking_since.is_some(),
+        None => head.rollout_state.baking_since.is_some() || was_cut_short(head),
     };
     is_untried.then(|| open(passed))
 }

@@ -1,14 +1,14 @@
 //! Keeps what a head records of its pods in step with its revision and its rollout.
 
 use quorate_crds::{
-    ActiveRollout, CONFIRMATION_SECONDS, HealthState, PodSet, Rollout, RolloutState, head::Head,
-    pod_id,
+    ActiveRollout, CONFIRMATION_SECONDS, HealthState, PodSet, Rollout, RolloutMode, RolloutState,
+    Strategy, head::Head, pod_id,
 };
 
 use super::rules_of_step;
 use crate::decide::{
     facts::{RolloutInputs, Times},
-    pods::is_unhealthy,
+    pods::{is_unhealthy, usual_exits},
 };
 
 /// The most pods that a head names as unhealthy.
@@ -25,12 +25,30 @@ pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs:
             && earlier.is_none_or(|of| (&of.proposal, &of.mode) != (&now.proposal, &now.mode))
     });
     let is_limited = (state.rollout.as_ref()).is_some_and(|active| has_limit(rollout, active));
+    let begins_trial = earlier.is_none() && (is_change || state.rollout.is_some());
+    let is_superseded = state.rollout.is_none()
+        && earlier.is_some_and(|active| Some(active.proposal.revision) == state.superseded);
+    let is_idle = state.rollout.is_none() && !is_superseded;
     let health = &mut *state.health;
+    // Only the next candidate inherits the canary pods, and it follows within moments.
+    health
+        .interrupted
+        .take_if(|_| is_new || (is_idle && earlier.is_none()));
+    if let Some(active) = earlier.filter(|_| is_superseded) {
+        health.interrupted = interrupted(active, health.interrupted.take());
+    }
+    let has_health_rules = rollout.health_gate().is_some() || rollout.strategy == Strategy::Canary;
+    if let Some(before) = before.filter(|_| begins_trial && has_health_rules) {
+        health.usual_exits = usual_exits::before_change(before, inputs);
+    }
     if rollout.health_gate().is_none() {
         *health = HealthState {
             rejected: std::mem::take(&mut health.rejected),
             rejected_parts: std::mem::take(&mut health.rejected_parts),
             pin: health.pin.take(),
+            interrupted: health.interrupted.take(),
+            cure: health.cure,
+            usual_exits: std::mem::take(&mut health.usual_exits),
             ..HealthState::default()
         };
         return;
@@ -48,6 +66,19 @@ pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs:
         health.unhealthy = unhealthy(inputs);
     }
     health.confirmed_at = is_limited.then_some(inputs.now);
+}
+
+/// The canary pods of a candidate that is replaced. If they came from an `earlier` candidate that
+/// had not passed its first step either, their trial began then.
+fn interrupted(active: &ActiveRollout, earlier: Option<PodSet>) -> Option<PodSet> {
+    let RolloutMode::CanaryPods { step, pods } = &active.mode else {
+        return None;
+    };
+    let earlier = earlier.filter(|_| *step == 0);
+    (1..=MAX_UNHEALTHY).contains(&pods.len()).then(|| PodSet {
+        at: earlier.map_or(active.since, |earlier| earlier.at),
+        pods: pods.clone(),
+    })
 }
 
 fn unhealthy(inputs: &RolloutInputs) -> Option<PodSet> {

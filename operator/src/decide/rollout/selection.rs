@@ -1,15 +1,21 @@
 //! Chooses the canary pods of a step among those that follow the head now, in the order of their
-//! ranks, and healthy ones first. A canary pod stays one. While pods have not recovered from the
-//! last rollback, only they are chosen.
+//! ranks, and healthy ones first. A canary pod stays one, also for the candidate that replaces its
+//! own. While pods have not recovered from the last rollback, only they are chosen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use quorate_crds::{ActiveRollout, Rollout, RolloutMode, Step, pod_id, rank};
+use quorate_crds::{
+    ActiveRollout, ContentRef, IntOrPercent, Rollout, RolloutMode, Step, head::Head, pod_id, rank,
+};
 
-use crate::decide::{
-    facts::RolloutInputs,
-    pods::{Victims, is_unhealthy},
+use crate::{
+    decide::{
+        facts::RolloutInputs,
+        pods::{Victims, is_unhealthy},
+        verdict::offers,
+    },
+    store::{Pod, ReplicaReport},
 };
 
 /// The longest list of canary pods: 150 kB of the 256 KiB that the head's annotations may have.
@@ -55,30 +61,115 @@ pub(super) fn has_pods(mode: &RolloutMode) -> bool {
     }
 }
 
-/// Moves `mode` to a step, and adds the pods that the step needs.
-pub(super) fn extend(
-    mode: RolloutMode,
-    (index, rules): (usize, &Step),
-    candidate_uid: &str,
+/// The choice of canary pods for one candidate.
+#[derive(Clone, Copy)]
+pub(super) struct Choice<'a> {
+    pub head: &'a Head,
+    pub proposal: &'a ContentRef,
+    pub inputs: &'a RolloutInputs,
+}
+
+/// How well a pod suits as a canary, best first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fitness {
+    /// It has tried the candidate that this one replaces, or has refused the values of this offer.
+    /// So no second pod is put at risk, and a second edit cannot hide what the first has done.
+    Involved,
+    Healthy,
+    /// It would say little about the candidate.
+    Impaired,
+}
+
+impl Choice<'_> {
+    /// Chooses the pods of a step that has none. An offer begins with a single pod.
+    pub fn first_pods(self, mode: RolloutMode, (index, rules): (usize, &Step)) -> RolloutMode {
+        let mut rules = rules.clone();
+        if index == 0 && offers::running(self.head, &self.proposal.hash).is_some() {
+            rules.pods = Some(IntOrPercent::Count(1));
+        }
+        self.extend(mode, (index, &rules))
+    }
+
+    fn fitness(self, pod: &Pod, report: &ReplicaReport) -> Fitness {
+        let interrupted = self.head.rollout_state.health.interrupted.as_ref();
+        let offer = offers::running(self.head, &self.proposal.hash);
+        let has_refused = offer
+            .and_then(|offer| offer.refused_by.as_ref())
+            .is_some_and(|id| *id == pod_id(&pod.uid));
+        if has_refused || interrupted.is_some_and(|canaries| canaries.has(&pod.uid)) {
+            Fitness::Involved
+        } else if is_unhealthy(pod) || report.reload.has_hook_worked {
+            Fitness::Impaired
+        } else {
+            Fitness::Healthy
+        }
+    }
+
+    /// Moves `mode` to a step, and adds the pods that the step needs.
+    pub fn extend(self, mode: RolloutMode, (index, rules): (usize, &Step)) -> RolloutMode {
+        let (inputs, matches) = (self.inputs, rules.matcher());
+        let matching = inputs
+            .following()
+            .filter(|(pod, _)| matches(&pod.placement));
+        let mut ranked: Vec<_> = matching
+            .map(|(pod, report)| {
+                (
+                    self.fitness(pod, report),
+                    rank(&self.proposal.uid, &pod.uid),
+                    &pod.uid,
+                )
+            })
+            .collect();
+        ranked.sort_unstable();
+        let needed = rules.size(ranked.len());
+        let victims = Victims::of(inputs);
+        if victims.is_some_and(Victims::are_most_pods_down) {
+            // The few pods that still serve are not put at risk before the others.
+            let is_ready =
+                |uid: &String| inputs.pods.iter().any(|pod| pod.ready && pod.uid == *uid);
+            ranked.sort_by_cached_key(|(.., uid)| is_ready(uid));
+        }
+        let Some(victims) = victims.filter(|all| all.obstacle().is_some()) else {
+            return add(mode, index, (&ranked, needed), inputs);
+        };
+        let down: BTreeSet<_> = victims.down().map(|pod| &pod.uid).collect();
+        // A threshold would take in healthy pods too.
+        let is_list = matches!(mode, RolloutMode::CanaryPods { .. });
+        ranked.retain(|(.., uid)| is_list && needed > 0 && down.contains(uid));
+        add(mode, index, (&ranked, ranked.len()), inputs)
+    }
+}
+
+/// Whether a step that has lost its canary pods must wait for their successors. The candidate may
+/// be why somebody has deleted them, so it must not go to the last pod of a workload that serves.
+pub(super) fn awaits_successor(
+    active: &ActiveRollout,
+    next: &RolloutMode,
     inputs: &RolloutInputs,
-) -> RolloutMode {
-    let matches = rules.matcher();
-    let matching = inputs
-        .following()
-        .filter(|(pod, _)| matches(&pod.placement));
-    let mut ranked: Vec<_> = matching
-        .map(|(pod, _)| (is_unhealthy(pod), rank(candidate_uid, &pod.uid), &pod.uid))
-        .collect();
-    ranked.sort_unstable();
-    let needed = rules.size(ranked.len());
-    let Some(victims) = Victims::of(inputs).filter(|all| all.obstacle().is_some()) else {
-        return add(mode, index, (&ranked, needed), inputs);
+) -> bool {
+    let next = ActiveRollout {
+        mode: next.clone(),
+        ..active.clone()
     };
-    let down: BTreeSet<_> = victims.down().map(|pod| &pod.uid).collect();
-    // A threshold would take in healthy pods too.
-    let is_list = matches!(mode, RolloutMode::CanaryPods { .. });
-    ranked.retain(|(.., uid)| is_list && needed > 0 && down.contains(uid));
-    add(mode, index, (&ranked, ranked.len()), inputs)
+    let mut chosen = inputs
+        .following()
+        .filter(|(pod, report)| next.selects(&pod.uid, report.created_at));
+    chosen.any(|(pod, _)| {
+        let peers = || {
+            inputs
+                .pods
+                .iter()
+                .filter(|peer| peer.uid != pod.uid && peer.health.workload == pod.health.workload)
+        };
+        let is_on_its_way = |peer: &Pod| {
+            peer.terminating
+                || (peer.health.start.ready.is_none()
+                    && peer.health.created_at >= active.since.as_second())
+        };
+        let expects_a_pod =
+            inputs.has_lost_pods || inputs.has_starting_pods || peers().any(is_on_its_way);
+        expects_a_pod && !peers().any(|peer| peer.ready && !peer.terminating)
+    })
 }
 
 /// Moves `mode` to a step that adds a healthy pod of each workload without a canary pod. Returns
@@ -94,7 +185,11 @@ pub(super) fn for_other_workloads(
         if active.selects(&pod.uid, report.created_at) {
             tried.insert(workload);
         } else if !workload.is_empty() && pod.ready && !is_unhealthy(pod) {
-            let own = (false, rank(&active.proposal.uid, &pod.uid), &pod.uid);
+            let own = (
+                Fitness::Healthy,
+                rank(&active.proposal.uid, &pod.uid),
+                &pod.uid,
+            );
             let best = first.entry(workload).or_insert(own);
             *best = own.min(*best);
         }
@@ -104,8 +199,8 @@ pub(super) fn for_other_workloads(
     (!ranked.is_empty()).then(|| add(active.mode.clone(), index, (&ranked, ranked.len()), inputs))
 }
 
-/// Whether a pod is unhealthy, its rank, and its uid.
-type Ranked<'a> = (bool, u64, &'a String);
+/// A pod's fitness, its rank, and its uid.
+type Ranked<'a> = (Fitness, u64, &'a String);
 
 /// Moves `mode` to a step, in which `needed` of these pods are chosen.
 fn add(

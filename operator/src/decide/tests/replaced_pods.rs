@@ -84,8 +84,8 @@ impl Upgrade {
             revision: 3,
             hash: hash.clone(),
         };
-        let active = rollout::begin(&rules, proposal, &self.inputs).unwrap();
-        let (outcome, _) = rollout::evaluate(&rules, &active, &self.inputs);
+        let active = rollout::begin((&rules, &self.head), proposal, &self.inputs).unwrap();
+        let (outcome, _) = rollout::evaluate((&rules, &self.head), &active, &self.inputs);
         let RolloutOutcome::RollBack(verdict) = outcome else {
             panic!("{outcome:?}")
         };

@@ -1,14 +1,15 @@
-//! Weighs a gate's answer about the new pods of a protected workload against that about the old
-//! ones, and remembers how those did before a trial, since they may be gone when it begins.
+//! Weighs a gate's answer about the pods with a change against that about the old ones, and
+//! remembers how those of a protected workload did before a trial, since they may be gone when it
+//! begins.
 
 use jiff::Timestamp;
-use quorate_crds::{Gate, RollbackCause, head::hex};
+use quorate_crds::{Gate, head::hex};
 use sha2::{Digest, Sha256};
 
 use super::{Case, implied_gates::with_implied};
 use crate::{
     decide::{
-        facts::{Action, BlockReason, Decision, Kept, NoOpReason, Stay, Times, Verdict, proofs},
+        facts::{Action, BlockReason, Decision, Kept, NoOpReason, Stay, Times, proofs},
         pods::standbys,
     },
     gates::{GateError, GateResult},
@@ -33,6 +34,8 @@ pub struct Answers {
     pub are_old_pods_down: bool,
     /// Whether the gate has failed before the trial.
     pub has_failed_before: bool,
+    /// Whether it counts even if the old pods have failed it from the start.
+    pub is_required: bool,
     /// Whether it has passed earlier and still reaches a pod, so that a failure is no fault of the
     /// gate.
     pub is_sound: bool,
@@ -49,6 +52,7 @@ pub struct Answers {
 impl Answers {
     /// Adds them to what is known of the gate.
     pub fn add_to(self, state: &mut GateState, now: Timestamp) {
+        state.asked_at = Some(now);
         if let Some(has_passed) = self.old_pass {
             let before = state.old.unwrap_or_default();
             let failing_since = (!has_passed).then(|| before.failing_since.unwrap_or(now));
@@ -57,6 +61,9 @@ impl Answers {
                 failing_since,
                 is_outage: !has_passed && self.is_sound,
             });
+        }
+        if self.old_pass == Some(true) {
+            state.old_passed_at = Some(now);
         }
         if self.are_old_pods_down || self.old_pass == Some(false) {
             state.old_failed_at = Some(now);
@@ -68,17 +75,20 @@ impl Answers {
         }
         state.silent = match (&self.new, state.silent.take()) {
             (None, known) => known,
-            (Some(Err(GateError::Silent { name, .. })), known) => known
-                .filter(|(pod, _)| pod == name)
-                .or_else(|| Some((name.clone(), now))),
+            (Some(Err(error)), known) if let Some(name) = error.silent_party() => known
+                .filter(|(party, _)| party == name)
+                .or_else(|| Some((name.to_owned(), now))),
             (Some(_), _) => None,
         };
-        let may_yet_answer = state.silent.as_ref().is_some_and(|(pod, since)| {
-            self.warming_up.contains(pod) || now.duration_since(*since).as_secs() < self.patience
-        });
+        let may_yet_answer = state.failures == 0
+            && state.silent.as_ref().is_some_and(|(pod, since)| {
+                self.warming_up.contains(pod)
+                    || now.duration_since(*since).as_secs() < self.patience
+            });
         let fails_from_the_start =
             self.has_failed_before || (self.is_first_look && self.old_pass == Some(false));
-        state.is_blind = !state.has_passed && (state.is_blind || fails_from_the_start);
+        state.is_blind =
+            !self.is_required && !state.has_passed && (state.is_blind || fails_from_the_start);
         let is_outage = (state.old_failed_at)
             .is_some_and(|at| now.as_second() - at.as_second() < Times::OUTAGE_SPREAD);
         let weigh = |error: GateError| match error {
@@ -87,7 +97,7 @@ impl Answers {
                 GateError::Inconclusive(format!("it failed before the change too; {error}"))
             }
             error if is_outage => GateError::Shared(error.to_string()),
-            GateError::Silent { .. } if may_yet_answer => GateError::Suspect(error.to_string()),
+            error if may_yet_answer => GateError::Suspect(error.to_string()),
             error => error,
         };
         if let Some(result) = self.new {
@@ -98,20 +108,6 @@ impl Answers {
 }
 
 impl Case<'_> {
-    /// The verdict when both sides have failed a gate for long enough.
-    pub(super) fn shared_gate_failure(&self) -> Option<Verdict> {
-        let (name, state) = self
-            .inputs
-            .gates
-            .iter()
-            .find(|(_, state)| state.is_shared())?;
-        let reason = format!("gate {name}: {}", state.error()?);
-        (self.sides().old_failing_for >= Some(Times::GRACE)).then_some(Verdict {
-            cause: RollbackCause::SharedOutage,
-            reason,
-        })
-    }
-
     /// The gates that do not compare by themselves.
     fn plain_gates(&self) -> Vec<Gate> {
         let mut gates = with_implied(&self.rollout.gates, self.inputs).into_owned();

@@ -1,8 +1,8 @@
-//! Judges the change of a protected workload by its gates `metrics` when the old pods are gone.
+//! Judges a published change by its gates `metrics` when the old pods are gone.
 //!
 //! Guarantees that requests which fail without a known cause are reported, and take nothing back.
 
-use quorate_crds::{Gate, RollbackCause};
+use quorate_crds::{Gate, RollbackCause, Span, Strategy};
 
 use super::{Case, implied_gates::with_implied};
 use crate::{
@@ -21,7 +21,7 @@ const SUSPECT_INTERVAL: u64 = 5;
 #[must_use]
 pub fn unexplained_failure(case: &Case<'_>) -> Option<Kept> {
     let inputs = case.inputs;
-    inputs.workload.as_ref()?;
+
     let describe = |gate: &Gate| match inputs.gates.get(&gate.name)?.error()? {
         error @ GateError::Failing(_) => Some(Kept {
             failure: format!("gate {}: {error}", gate.name),
@@ -44,11 +44,14 @@ pub fn observe(case: &Case<'_>, action: Action) -> Decision {
     let is_chosen = inputs.control.force_promote == Some(case.head.revision);
     let stays = matches!(action, Action::NoOp(_) | Action::Block(_));
     let is_judged = stays && is_change && !is_chosen && !inputs.is_held && !inputs.is_aside();
-    let Some(code) = inputs.code().filter(|_| is_judged) else {
+    // After a later candidate, the gates have said nothing about the published revision.
+    let is_newest = case.head.rollout_state.highest <= case.head.revision;
+    if !is_judged || !is_newest {
         return action.into();
-    };
-    let timeline = inputs.timeline(&case.rollout, case.head);
-    let is_observed = timeline.phase(Arrival::Stamp { code }) == Phase::Observed;
+    }
+    let bake = case.rollout.bake_time.map_or(0, Span::seconds);
+    let arrival = (inputs.code()).map_or(Arrival::Files { bake }, |code| Arrival::Stamp { code });
+    let is_observed = inputs.timeline(&case.rollout, case.head).phase(arrival) == Phase::Observed;
     let gates = with_implied(&case.rollout.gates, inputs);
     let followed = gates.iter().filter_map(|gate| Followed::of(case, gate));
     // Requests that keep failing are reported for as long as they do.
@@ -93,7 +96,10 @@ impl<'a> Followed<'a> {
         let (checked_at, _) = *state.last.as_ref()?;
         let age = case.inputs.seconds_since(checked_at);
         let oldest = gate.interval().seconds() + Times::GATE_ANSWER_AGE.cast_unsigned();
-        (checked_at >= case.head.decided_at && age < oldest).then_some(Self { gate, state, age })
+        // The last step of a Canary has compared this revision before its publication.
+        let is_about_it =
+            checked_at >= case.head.decided_at || case.rollout.strategy == Strategy::Canary;
+        (is_about_it && age < oldest).then_some(Self { gate, state, age })
     }
 
     fn is_failing(&self) -> bool {

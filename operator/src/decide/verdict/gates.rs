@@ -81,7 +81,10 @@ impl Bake<'_> {
                     .then(|| format!("not ready: {unready}"))
             } else {
                 results.recheck_after = results.recheck_after.min(self.interval(gate, inputs));
-                let suspicion = (!is_late).then(|| self.suspicion(gate, inputs, &mut results));
+                // A pod's silence turns into a failure by itself, so only a comparison needs the
+                // deadline.
+                let may_wait = !is_late || gate.metrics.is_none();
+                let suspicion = may_wait.then(|| self.suspicion(gate, inputs, &mut results));
                 suspicion
                     .flatten()
                     .or_else(|| self.evaluate_external(gate, inputs, &mut results))
@@ -144,11 +147,11 @@ impl Bake<'_> {
                 }
                 (error.to_string(), is_old(at))
             }
-            Some((at, Err(error @ GateError::Shared(_)))) => (error.to_string(), is_old(at)),
+            Some((at, Err(error @ (GateError::Shared(_) | GateError::Failing(_))))) => {
+                (error.to_string(), is_old(at))
+            }
             // A port that does not answer must cost no time, and the comparison goes on anyway.
-            Some((at, Err(GateError::Inconclusive(_))))
-                if is_over && gate.metrics.is_some() && inputs.workload.is_some() =>
-            {
+            Some((at, Err(GateError::Inconclusive(_)))) if is_over && gate.metrics.is_some() => {
                 results.due.extend(is_old(at).then(|| gate.name.clone()));
                 return None;
             }

@@ -10,8 +10,8 @@ use crate::decide::facts::RolloutInputs;
 /// The name of the gate for `quorate.io/gate-command`. The schema denies both names to users.
 pub const COMMAND: &str = "gateCommand";
 
-/// The name of the gate for the metrics of a protected workload.
-const ERROR_RATE: &str = "errorRate";
+/// The name of the gate for the metrics that pods declare.
+pub const ERROR_RATE: &str = "errorRate";
 
 /// The tolerance of that gate, in percentage points. Nobody has asked for it, so it acts only on a
 /// gross difference.
@@ -36,7 +36,7 @@ pub fn with_implied<'g>(own: &'g [Gate], inputs: &RolloutInputs) -> Cow<'g, [Gat
         });
     }
     let named = (inputs.workload.as_ref()).and_then(|workload| workload.settings.metrics.as_ref());
-    if inputs.workload.is_some()
+    if (inputs.workload.is_some() || inputs.compares_error_rates)
         && own.iter().all(|gate| gate.metrics.is_none())
         && (named.is_some() || offers.iter().any(|offer| offer.metrics.is_some()))
     {
@@ -52,4 +52,12 @@ pub fn with_implied<'g>(own: &'g [Gate], inputs: &RolloutInputs) -> Cow<'g, [Gat
         });
     }
     all
+}
+
+/// Whether a gate blocks a change even if the old pods have never passed it. Protection is turned
+/// on for many workloads at once, and nobody has asked for the comparison of error rates, so
+/// neither may fail a good deploy for a gate that does not fit.
+#[must_use]
+pub fn is_required(gate: &Gate, inputs: &RolloutInputs) -> bool {
+    inputs.workload.is_none() && gate.name != ERROR_RATE
 }

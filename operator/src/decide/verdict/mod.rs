@@ -13,8 +13,10 @@ pub mod baseline;
 pub mod comparisons;
 pub mod fallback;
 pub mod gates;
+pub mod gates_after_rollback;
 pub mod good;
 pub mod implied_gates;
+pub mod offers;
 pub mod rejected;
 mod release;
 mod remedy;
@@ -27,7 +29,7 @@ use quorate_crds::{Gate, RollbackCause, Rollout, RolloutState, head::Head};
 
 use self::gates::{Bake, GateResults};
 use super::{
-    facts::{Action, DecisionInput, RestartOutcome, RolloutInputs, Verdict, rollout_of},
+    facts::{Action, DecisionInput, RestartOutcome, RolloutInputs, Times, Verdict, rollout_of},
     pods::{self, Finding, Stage, rejections},
 };
 
@@ -61,6 +63,17 @@ impl<'a> Case<'a> {
     #[must_use]
     pub fn finding(&self) -> Finding<'a> {
         pods::of_head(&self.rollout, self.head, self.inputs)
+    }
+
+    /// Whether the content that the sources ask for has values of Secrets, which may be newer than
+    /// those of the pods.
+    fn withholds_secrets(&self) -> bool {
+        let mut files = self
+            .context
+            .desired
+            .iter()
+            .flat_map(|desired| desired.bundle.files.values());
+        files.any(|file| file.secret)
     }
 
     fn deadline(&self) -> i64 {
@@ -98,7 +111,8 @@ impl<'a> Case<'a> {
         self.verdict()
             .or_else(|| rejections::excess(&self.rollout, head, inputs))
             .or_else(|| {
-                (gates.failure.clone().or_else(|| self.shared_gate_failure())).filter(counts)
+                let shared = || self.sides().shared_gate_failure(Times::GRACE, inputs);
+                gates.failure.clone().or_else(shared).filter(counts)
             })
             .or_else(|| self.verdict_of_failed_release())
             .or_else(|| is_late.then(lateness))

@@ -5,8 +5,8 @@
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ContentStanding as Standing, PodSet, Proof, RejectedContent, RejectedSource, RollbackCause,
-    RolledBack, Rollout, RolloutState, head::Head, pod_id,
+    ContentStanding as Standing, Doubt, PodSet, Proof, RejectedContent, RejectedSource,
+    ReplicaState, RollbackCause, RolledBack, Rollout, RolloutState, head::Head, pod_id,
 };
 
 use super::good::with_proof;
@@ -20,7 +20,7 @@ use crate::{
             stage::{is_at_work, running_for},
         },
     },
-    store::Pod,
+    store::{Pod, ReplicaReport},
 };
 
 /// What the reason of a rollback says before the time until its next try.
@@ -47,6 +47,8 @@ pub struct Rollback<'a> {
     pub cause: RollbackCause,
     /// Another good revision that could have been restored.
     pub alternative: Option<i64>,
+    /// Whether the config has an independent source, whose refused values are offered again.
+    pub makes_offers: bool,
 }
 
 impl Rollback<'_> {
@@ -59,7 +61,16 @@ impl Rollback<'_> {
         // Older releases have not counted, and a new pod spec begins without a second try.
         let has_had_second_try =
             retries > 0 || excuses > 0 || returned.is_some_and(|before| before.code.is_none());
-        let standing = self.standing(has_had_second_try);
+        let offered_since = returned.and_then(|before| before.offered_since);
+        let doubt = self.doubt(&rollback.hash);
+        let standing = self.standing(has_had_second_try, doubt);
+        let failed = self.finding.failed().map(|failed| failed.pod);
+        let mut objectors = failed.chain(self.refusals(&rollback.hash).map(|(pod, _)| pod));
+        let refused_by = objectors
+            .next()
+            .filter(|_| self.makes_offers)
+            .map(|pod| pod_id(&pod.uid));
+        drop(objectors);
         let pause = self.inputs.times.retry_pause(retries);
         let has_passed = state.proven.iter().any(|proof| proof.hash == rollback.hash);
         let pause = pause.filter(|_| self.may_retry(has_passed, excuses > 0));
@@ -82,6 +93,9 @@ impl Rollback<'_> {
                 .and_then(|pause| Timestamp::from_second(rollback.at.as_second() + pause).ok()),
             retries,
             excuses,
+            doubt,
+            offered_since,
+            refused_by,
         };
         let health = &mut state.health;
         health.starts.retain(|known| known.hash != rollback.hash);
@@ -92,7 +106,8 @@ impl Rollback<'_> {
             .is_shared()
             .then_some(rollback.at)
             .or(health.withdrawn_at);
-        health.victims = self.victims().filter(|_| is_gated);
+        health.victims = self.victims(&rollback.hash).filter(|_| is_gated);
+        health.interrupted = None;
         state.rolled_back = Some(rollback);
     }
 
@@ -104,14 +119,43 @@ impl Rollback<'_> {
                 && self.finding.shared_failure().is_some())
     }
 
-    fn standing(&self, has_had_second_try: bool) -> Standing {
-        let has_gated_failures =
-            self.rollout.health_gate().is_some() && self.finding.has_failures();
+    /// The pods whose check or reload hook has refused the content with this hash.
+    fn refusals(&self, hash: &str) -> impl Iterator<Item = (&Pod, &ReplicaReport)> {
+        self.inputs.reporting().filter(move |(_, report)| {
+            report.state == ReplicaState::Rejected && report.hash.as_deref() == Some(hash)
+        })
+    }
+
+    /// Those of them whose hook refuses the old files too, so that they may still run the new ones.
+    fn stuck_pods(&self, hash: &str) -> impl Iterator<Item = &Pod> {
+        let stuck = self
+            .refusals(hash)
+            .filter(|(_, report)| report.reload.has_hook_worked);
+        stuck.map(|(pod, _)| pod)
+    }
+
+    fn doubt(&self, hash: &str) -> Option<Doubt> {
+        let was_victim =
+            |pod: &Pod| Victims::of(self.inputs).is_some_and(|victims| victims.has(pod));
+        match self.stuck_pods(hash).next() {
+            _ if self.cause == RollbackCause::Aborted => None,
+            Some(pod) if was_victim(pod) => Some(Doubt::BrokenBefore),
+            Some(_) => Some(Doubt::OldFilesRefused),
+            None => self
+                .finding
+                .has_only_old_failures()
+                .then_some(Doubt::BrokenBefore),
+        }
+    }
+
+    fn standing(&self, has_had_second_try: bool, doubt: Option<Doubt>) -> Standing {
+        let is_heard = self.rollout.health_gate().is_some() || self.cause == RollbackCause::Crashed;
+        let has_failures = (is_heard && self.finding.has_failures()) || doubt.is_some();
         if has_had_second_try || self.cause == RollbackCause::Aborted {
             Standing::Final
         } else if self.is_shared() {
             Standing::Withdrawn
-        } else if has_gated_failures || self.finding.cannot_start() {
+        } else if has_failures || self.finding.cannot_start() {
             Standing::Blamed
         } else {
             Standing::Final
@@ -148,7 +192,7 @@ impl Rollback<'_> {
     }
 
     /// Includes those of the last rollback that are still down.
-    fn victims(&self) -> Option<PodSet> {
+    fn victims(&self, hash: &str) -> Option<PodSet> {
         let reloads = |pod: &Pod| {
             let report = self.inputs.replicas.get(&pod.uid);
             report.is_some_and(|report| report.reload.error.is_none())
@@ -156,7 +200,9 @@ impl Rollback<'_> {
         let exposed = self.finding.exposed().into_iter();
         let exposed = exposed.filter(|(pod, is_troubled)| *is_troubled || reloads(pod));
         let earlier = Victims::of(self.inputs).into_iter().flat_map(Victims::down);
-        let all = earlier.chain(exposed.map(|(pod, _)| pod));
+        let all = earlier
+            .chain(self.stuck_pods(hash))
+            .chain(exposed.map(|(pod, _)| pod));
         let all = all.filter(|pod| pod.health.origin.is_none());
         let set = PodSet {
             at: self.inputs.now,
@@ -323,7 +369,7 @@ pub fn carry_over(state: &mut RolloutState, revision: i64, hash: &str) {
 }
 
 /// Changes what is remembered of some content, and of all that its rollback was carried over to.
-fn amend(state: &mut RolloutState, hash: &str, change: impl Fn(&mut RejectedContent)) {
+pub(super) fn amend(state: &mut RolloutState, hash: &str, change: impl Fn(&mut RejectedContent)) {
     state.rolled_back = None;
     let revision = state
         .rejected(hash)

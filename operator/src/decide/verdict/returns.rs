@@ -7,6 +7,9 @@
 //! | The outage is over in which it was taken back, or a Secret has ended it | *Retried*, once |
 //! | Another workload has got its Secret since, and may be its server | *Retried*, once its failed pod ends |
 //! | Its pods have failed only to start, and others serve | *Retried*, twice and minutes apart |
+//! | The old files did not end the failure, and the same pods recover later | *Retried*, once |
+//! | Its pods were broken before, and have been replaced | *Retried*, once |
+//! | It differs only in independent values | As an [offer](super::offers), for an hour |
 //!
 //! Guarantees that content returns a bounded number of times. If both contents keep failing, the
 //! newer one stays in the end, as it would without Quorate. Assumes that a fresh pod on the old
@@ -14,14 +17,14 @@
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ContentStanding as Standing, RejectedContent, RollbackCause, RolledBack, head::Head,
+    ContentStanding as Standing, Doubt, RejectedContent, RollbackCause, RolledBack, head::Head,
 };
 
-use super::{Case, rejected};
+use super::{Case, gates_after_rollback::OldContent, offers, rejected};
 use crate::{
     decide::{
         delivery::replace,
-        facts::{RolloutInputs, Times, Traits},
+        facts::{RolloutInputs, Times, Traits, proofs},
         pods::{
             self, Exposure, Finding, Stage, Starts, Victims,
             stage::{down_for, running_for},
@@ -86,12 +89,25 @@ pub fn awaits_take_back(rollback: &RolledBack, inputs: &RolloutInputs) -> bool {
     inputs.workload.is_some() && is_fresh && has_failed_pod
 }
 
+/// How rolled back content returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Return {
+    /// As any change, with this standing.
+    As(Standing),
+    /// As an offer to one pod.
+    Offer,
+}
+
 /// How rolled back content returns, if it is due.
 #[must_use]
-pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<Standing> {
+pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<Return> {
     let (head, inputs) = (case.head, case.inputs);
     let rejected = head.rollout_state.rejected(&rollback.hash)?;
-    let is_judged = case.rollout.health_gate().is_some() || rejected.standing == Standing::Blamed;
+    let gates = OldContent::of(case);
+    let is_judged = case.rollout.health_gate().is_some()
+        || matches!(rejected.standing, Standing::Blamed | Standing::Withdrawn)
+        || rejected.offered_since.is_some()
+        || gates.is_some();
     if !is_judged || inputs.is_aside() {
         return None;
     }
@@ -103,16 +119,24 @@ pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<Standing> {
         cause: head.rollout_state.rollback_cause(rollback),
         since: rollback.at.max(head.decided_at).as_second(),
         is_open: is_open(head, inputs.times, inputs.now),
+        gates,
         witnesses,
         starts: pods::starts(&case.rollout, head, inputs).at_any_time(),
     };
-    if aftermath.has_gone_before_its_server() {
+    let awaits_offer = rejected.offered_since.is_some()
+        && (rejected.retry_at.is_some() || rejected.standing.has_returned());
+    if awaits_offer && !aftermath.are_pinned() {
+        return offers::is_due(rejected, aftermath.old_content_fails(), inputs)
+            .then_some(Return::Offer);
+    }
+    let standing = if aftermath.has_gone_before_its_server() {
         (!awaits_take_back(rollback, inputs)).then_some(Standing::Retried)
     } else if aftermath.has_not_helped() {
         aftermath.may_excuse().then_some(Standing::Excused)
     } else {
         aftermath.deserves_retry().then_some(Standing::Retried)
-    }
+    };
+    standing.map(Return::As)
 }
 
 /// The still older revision to restore first, when pods fail on the restored one too. That one was
@@ -138,6 +162,8 @@ struct Aftermath<'a> {
     /// When the pods last got older content, in Unix seconds.
     since: i64,
     is_open: bool,
+    /// What the gates of a config say of the old content.
+    gates: Option<OldContent<'a>>,
     /// The pods that have the old content.
     witnesses: Vec<Exposure<'a>>,
     starts: Starts,
@@ -192,11 +218,10 @@ impl<'a> Aftermath<'a> {
             let outage_goes_on =
                 self.is_withdrawn() && self.has_waited() && self.is_most(unready.count());
             outage_goes_on || self.old_content_fails()
-        } else if self.is_blamed() {
-            self.files_have_not_helped()
         } else {
             // A canary pod would only bring an outage back.
-            !self.is_withdrawn() && self.old_content_fails()
+            let stays_broken = self.is_blamed() && self.files_have_not_helped();
+            stays_broken || (!self.is_withdrawn() && self.old_content_fails())
         }
     }
 
@@ -213,8 +238,28 @@ impl<'a> Aftermath<'a> {
         });
         let one_is_enough = self.are_pinned() && !ends_others;
         let cannot_start = failing.iter().any(|pod| Stage::of(pod) != Stage::Unready);
-        !Traits::of(self.cause).is_refusal
-            && (self.is_most(failing.len()) || (one_is_enough && cannot_start))
+        // A pod that has been down since the change says nothing about the old content.
+        let is_left_over = |witness: &&Exposure<'_>| {
+            let is_victim =
+                Victims::of(self.case.inputs).is_some_and(|victims| victims.has(witness.pod));
+            is_victim
+                && witness
+                    .pod
+                    .health
+                    .lasting()
+                    .is_some_and(|down| down.from < self.since)
+        };
+        let heard = self.witnesses.len() - self.witnesses.iter().filter(is_left_over).count();
+        let has_secrets = !self.are_pinned() && self.case.withholds_secrets();
+        let fails_a_gate = has_secrets
+            && self
+                .gates
+                .as_ref()
+                .is_some_and(OldContent::has_stopped_working);
+        // A check may have refused a password that was not valid yet.
+        let may_return = !Traits::of(self.cause).is_refusal
+            || (has_secrets && self.cause != RollbackCause::Aborted);
+        may_return && (failing.len() * 2 > heard || (one_is_enough && cannot_start) || fails_a_gate)
     }
 
     /// Whether a pod has failed since the rollback, and not by a stray crash or a brief outage.
@@ -250,17 +295,80 @@ impl<'a> Aftermath<'a> {
         let is_time = self
             .rejected
             .retry_at
-            .is_some_and(|at| at <= self.case.inputs.now);
-        let was_innocent =
-            || self.most_victims(|victim| victim.has_crashed_anew() || has_stayed_down(victim));
+            .is_some_and(|at| at <= self.case.inputs.now)
+            && self.rejected.offered_since.is_none();
+
         // The workload may have been scaled down since the rollback.
         let can_spare_a_pod = self.case.inputs.can_spare_a_pod() != Some(false);
         let is_due = self.is_withdrawn()
             || (self.is_open && is_time && can_spare_a_pod)
-            || (self.is_blamed() && was_innocent());
+            || (self.is_blamed() && self.was_innocent())
+            || self.has_outlasted_a_gate_failure();
+        is_due && self.are_all_well() && self.do_gates_allow_a_try()
+    }
+
+    /// Whether the outage is over as far as gates can tell. Those of a protected workload delay a
+    /// try only for a while, since its restart may be what ends the outage.
+    fn do_gates_allow_a_try(&self) -> bool {
+        if let Some(gates) = &self.gates {
+            return gates.is_passing() || (!gates.is_failing() && self.has_waited());
+        }
         let mut gates = self.case.inputs.gates.values();
-        let fail_a_gate = gates.any(|gate| gate.old_failing_for().is_some());
-        is_due && self.are_all_well() && (!fail_a_gate || self.has_waited())
+        self.has_waited() || gates.all(|gate| gate.old_failing_for().is_none())
+    }
+
+    /// Whether a gate went on failing with the old files, and the same containers pass it now.
+    fn has_outlasted_a_gate_failure(&self) -> bool {
+        let is_first_try = self.rejected.retries == 0 && self.rejected.excuses == 0;
+        let has_failed_too = self.gates.as_ref().is_some_and(OldContent::has_failed_too);
+        let has_kept_running =
+            |witness: &Exposure<'_>| witness.pod.health.start.running_since < Some(self.since);
+        is_first_try && has_failed_too && self.witnesses.iter().all(has_kept_running)
+    }
+
+    /// Whether the pods with a sidecar have shown since the rollback that the change was not what
+    /// broke them.
+    fn was_innocent(&self) -> bool {
+        let inputs = self.case.inputs;
+        let is_victim = |pod: &&Pod| Victims::of(inputs).is_some_and(|victims| victims.has(pod));
+        let victims: Vec<_> = inputs.pods.iter().filter(is_victim).collect();
+        let reloads_again = |pod: &&Pod| {
+            let report = inputs.replicas.get(&pod.uid);
+            pod.health.start.running_since < Some(self.since)
+                && report.is_some_and(|report| report.reload.error.is_none())
+        };
+        let is_doubt_confirmed = match self.rejected.doubt {
+            Some(Doubt::BrokenBefore) => victims.is_empty() && self.successors().next().is_some(),
+            Some(Doubt::OldFilesRefused) => {
+                !victims.is_empty() && victims.iter().all(reloads_again)
+            }
+            Some(Doubt::Unknown) | None => false,
+        };
+        // A single pod has no peers that would have shown an outage, so less evidence must do.
+        let patience = if self.witnesses.len() == 1 {
+            Times::GRACE
+        } else {
+            Times::STILL_DOWN
+        };
+        is_doubt_confirmed
+            || self.most_victims(|victim| {
+                victim.has_crashed_anew() || has_stayed_down(victim, patience)
+            })
+            || self
+                .successors()
+                .any(|pod| self.has_struggled_to_start(pod))
+    }
+
+    /// Whether a pod with a sidecar has needed clearly more time or more attempts than usual to
+    /// start on the old files. It has then met the outage in the place of the pod that was evicted.
+    fn has_struggled_to_start(&self, pod: &Pod) -> bool {
+        let health = &pod.health;
+        let Some(known) = proofs::starts(self.case.head, health.code.as_deref()).next() else {
+            return false;
+        };
+        let longest = known.start.seconds * 2 + Times::GRACE + health.probes.recovery;
+        health.crashes() > known.start.crashes
+            || health.start.ready.is_some_and(|ready| ready.took > longest)
     }
 
     /// Whether a pod that still has the rejected content has become ready again by itself.
@@ -343,9 +451,9 @@ fn only_recycles(pod: &Pod) -> bool {
 
 /// Whether a pod was down for long on its old files, and has recovered without a restart. Its files
 /// then were not the cure.
-fn has_stayed_down(victim: Exposure<'_>) -> bool {
+fn has_stayed_down(victim: Exposure<'_>, seconds: i64) -> bool {
     let health = &victim.pod.health;
-    let limit = victim.since + Times::STILL_DOWN + health.probes.recovery;
+    let limit = victim.since + seconds + health.probes.recovery;
     let mut incidents = health.incidents.iter();
     health.start.running_since < Some(victim.since)
         && incidents.any(|incident| incident.from <= victim.since && incident.until >= Some(limit))

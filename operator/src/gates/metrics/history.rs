@@ -36,8 +36,8 @@ pub struct Round<'a> {
     pub baseline: &'a Answers<'a>,
     /// How long the errors of a pod that has the revision do not count.
     pub warm_up: Duration,
-    /// Whether the comparison goes on without the others.
-    pub outlives_baseline: bool,
+    /// Whether failing requests hold the revision even if the others have never served.
+    pub is_required: bool,
     /// The time of the check.
     pub now: Instant,
 }
@@ -105,7 +105,7 @@ impl History {
                 series.note_lifetime(count(totals));
             }
             if round.baseline.is_empty() {
-                if round.outlives_baseline && changed.warm.contains_key(name) {
+                if changed.warm.contains_key(name) {
                     series.push_alone(count(&changed.warm));
                 }
             } else if !baseline.is_empty() {
@@ -162,8 +162,18 @@ impl History {
     }
 
     /// Whether the others have served, and now fail most of their requests.
-    pub fn has_lost_its_baseline(&self) -> bool {
+    fn has_lost_its_baseline(&self) -> bool {
         (self.counters.values()).any(|counter| counter.series.has_lost_its_baseline())
+    }
+
+    /// Whether the others fail most of their requests; `None` until they have been read twice.
+    pub fn is_baseline_down(&self, is_required: bool) -> Option<bool> {
+        let all = || self.counters.values().map(|counter| &counter.series);
+        let is_down =
+            self.has_lost_its_baseline() || (is_required && all().any(Series::is_baseline_down));
+        all()
+            .any(|series| series.total().baseline.seconds > 0.0)
+            .then_some(is_down)
     }
 
     /// Whether most of the last requests of the pods with the revision have succeeded.
@@ -211,7 +221,7 @@ impl History {
         let silence = silence(changed).or_else(|| silence(baseline));
         let counter = read().find_map(|(totals, _)| totals.keys().next());
         let remembers = |counter: &Counter| counter.series.total().baseline.seconds > 0.0;
-        let has_memory = round.outlives_baseline && self.counters.values().any(remembers);
+        let has_memory = self.counters.values().any(remembers);
         let reason = match (self.gravest(rules), silence, counter) {
             (Some((Verdict::Worse, text)), ..) => return Err(GateError::Worse(text)),
             (Some((Verdict::Failing, text)), None, Some(_)) => {
@@ -221,14 +231,12 @@ impl History {
                 return Err(GateError::Suspect(text));
             }
             (_, Some(silence), _) => silence,
-            _ if round.outlives_baseline
-                && let Some(error) = self.standstill.error(round.now) =>
-            {
+            _ if let Some(error) = self.standstill.error(round.now) => {
                 return Err(error);
             }
             _ if changed.is_empty() => "no ready pod has the change".to_owned(),
             (Some((_, text)), ..) if has_memory && self.counters.values().any(Counter::is_down) => {
-                if self.has_lost_its_baseline() {
+                if round.is_required || self.has_lost_its_baseline() {
                     return Err(if baseline.is_empty() {
                         GateError::Failing(text)
                     } else {

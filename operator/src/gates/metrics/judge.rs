@@ -198,7 +198,12 @@ impl Series {
     /// Whether the baseline has served, and now fails most of its requests.
     pub fn has_lost_its_baseline(&self) -> bool {
         let was_better = (1.0 - self.total.baseline.share()) * 2.0 < self.best_lifetime;
-        (self.has_had_sound_baseline || was_better) && self.newest_baseline.0.share() > GROSS.excess
+        (self.has_had_sound_baseline || was_better) && self.is_baseline_down()
+    }
+
+    /// Whether most of the baseline's newest requests have failed.
+    pub fn is_baseline_down(&self) -> bool {
+        self.newest_baseline.0.share() > GROSS.excess
     }
 
     /// Notes what a pod of the baseline has served since its start, which may be before an outage.

@@ -51,13 +51,11 @@ const MAX_REDIRECTS: usize = 3;
 pub struct Readings(Arc<Mutex<BTreeMap<String, History>>>);
 
 impl Readings {
-    /// Whether the pods without the revision have served, and now fail most of their requests.
+    /// Whether the pods without the revision fail most of their requests; `None` until they have
+    /// been read twice. Pods that have never served count only for a gate that `is_required`.
     #[must_use]
-    pub fn has_lost_its_baseline(&self, gate: &str) -> bool {
-        self.0
-            .lock()
-            .get(gate)
-            .is_some_and(History::has_lost_its_baseline)
+    pub fn is_baseline_down(&self, gate: &str, is_required: bool) -> Option<bool> {
+        self.0.lock().get(gate)?.is_baseline_down(is_required)
     }
 
     /// Whether most of the last requests of the pods with the revision have succeeded.
@@ -91,7 +89,7 @@ pub async fn check(
         changed: &changed,
         baseline: &baseline,
         warm_up: pods.warm_up,
-        outlives_baseline: pods.outlives_baseline,
+        is_required: pods.is_required,
         now: Instant::now(),
     };
     history.record(&round);

@@ -11,6 +11,7 @@ use crate::{
     decide::{
         facts::Window,
         pods::{Exposure, Starts, Trial},
+        pods::{OldSide, old_side::troubled_until},
     },
     observe::pods::living_pod,
     store::Pod,
@@ -68,7 +69,7 @@ fn healthy_then(lists: impl IntoIterator<Item = (i64, Value)>) -> Pod {
 fn trial<'a>(pod: &'a Pod, others: &[&'a Pod]) -> Trial<'a> {
     Trial {
         exposed: vec![Exposure { pod, since: SWITCH }],
-        others: others.to_vec(),
+        has_old_pods: !others.is_empty(),
         judged_until: None,
         window: Window::Until(2000),
         forgiven_until: None,
@@ -76,7 +77,11 @@ fn trial<'a>(pod: &'a Pod, others: &[&'a Pod]) -> Trial<'a> {
         allowed: 0,
         allowed_each: IntOrPercent::Percent(100),
         starts: Starts::default(),
-        old_side: None,
+        old_side: OldSide {
+            troubled_until: troubled_until(others, SWITCH, false),
+            ..OldSide::default()
+        },
+        is_protected: false,
     }
 }
 

@@ -448,7 +448,11 @@ fn pinned_pods_do_not_skip_a_pause_step() {
         };
         let mut active = state(&simulation).rollout.clone().unwrap();
         let outcome = loop {
-            match evaluate(&simulation.promised(), &active, &inputs) {
+            match evaluate(
+                (&simulation.promised(), simulation.head.as_ref().unwrap()),
+                &active,
+                &inputs,
+            ) {
                 (RolloutOutcome::Update(next), _) => active = next,
                 (outcome, progress) => break (outcome, progress.awaits_resume),
             }

@@ -75,7 +75,7 @@ impl Replay {
             changed,
             baseline,
             warm_up: Duration::from_secs(if self.is_default { 20 } else { 0 }),
-            outlives_baseline: self.is_default,
+            is_required: !self.is_default,
             now: self.now,
         };
         self.now += Duration::from_secs(5);

@@ -1,0 +1,114 @@
+//! Offers the refused value of an independent Secret again.
+//!
+//! A password is often written before its database accepts it. On plain Kubernetes the pods then
+//! recover by themselves, so a rollback must not keep that password away for good. An *offer* is a
+//! candidate that goes to one pod first, under any strategy. It adds nothing to the history unless
+//! that pod accepts it.
+
+use jiff::Timestamp;
+use quorate_crds::{
+    ContentStanding, RejectedContent, RollbackCause, RolledBack, RolloutState, head::Head,
+};
+
+use super::rejected::amend;
+use crate::decide::{
+    facts::{RolloutInputs, Times},
+    pods::Victims,
+};
+
+/// Plans the next offer after the rollback of content that differs only in independent values. The
+/// pauses double, and the last offer comes an hour after the first rollback.
+pub fn schedule(state: &mut RolloutState, rollback: &RolledBack, times: Times) {
+    let mut all = state.health.rejected.iter_mut();
+    let Some(rejected) = all.find(|rejected| rejected.rollback.hash == rollback.hash) else {
+        return;
+    };
+    if rejected.cause == Some(RollbackCause::Aborted) {
+        rejected.offered_since = None;
+        return;
+    }
+    let end = rejected
+        .offered_since
+        .get_or_insert(rollback.at)
+        .as_second()
+        + times.memory();
+    let next = rollback.at.as_second() + times.offer_pause(rejected.retries);
+    if rollback.at.as_second() < end {
+        rejected.retry_at = Timestamp::from_second(next.min(end)).ok();
+    }
+}
+
+/// The record of this content, if it has returned as an offer.
+#[must_use]
+pub fn running<'a>(head: &'a Head, hash: &str) -> Option<&'a RejectedContent> {
+    let rejected = head.rollout_state.rejected(hash)?;
+    let is_offer =
+        rejected.offered_since.is_some() && rejected.standing == ContentStanding::Retried;
+    is_offer.then_some(rejected)
+}
+
+/// Whether the last content that was rolled back is being offered again and again. Replacing the
+/// pod that fails with it would cost a new pod each time.
+#[must_use]
+pub fn are_going_on(head: &Head) -> bool {
+    let state = &head.rollout_state;
+    let Some(rejected) = state.health.rejected.first() else {
+        return false;
+    };
+    let hash = &rejected.rollback.hash;
+    let is_tried = state
+        .rollout
+        .iter()
+        .any(|active| active.proposal.hash == *hash);
+    let is_planned =
+        rejected.retry_at.is_some() && state.rolled_back.iter().any(|last| last.hash == *hash);
+    rejected.offered_since.is_some() && rejected.retries > 0 && (is_tried || is_planned)
+}
+
+/// Whether the next offer is due. A failure of the old content makes it so ahead of its time.
+#[must_use]
+pub fn is_due(rejected: &RejectedContent, old_content_fails: bool, inputs: &RolloutInputs) -> bool {
+    if rejected.offered_since.is_none() || inputs.following().next().is_none() {
+        return false;
+    }
+    // Newer content has interrupted the last offer.
+    if rejected.standing == ContentStanding::Retried {
+        return true;
+    }
+    let Some(planned) = rejected.retry_at else {
+        return false;
+    };
+    let ready = inputs.following().filter(|(pod, _)| pod.ready).count();
+    if old_content_fails || ready * 2 < inputs.following().count() {
+        let has_rested =
+            inputs.seconds_since(rejected.rollback.at).cast_signed() >= Times::STILL_DOWN;
+        return has_rested || planned <= inputs.now;
+    }
+    // The pod that has failed first gets its usual time to recover, or to be replaced.
+    let has_victims = Victims::of(inputs).and_then(Victims::obstacle).is_some();
+    let is_harmless = if has_victims {
+        rejected.retries > 0
+    } else {
+        ready > 1 || leaves_the_pod_serving(rejected)
+    };
+    planned <= inputs.now && is_harmless
+}
+
+/// Whether the pod has refused the value and gone on with its old files.
+fn leaves_the_pod_serving(rejected: &RejectedContent) -> bool {
+    use RollbackCause::{RefusedByCanary, Rejected, VotedDown};
+    matches!(rejected.cause, Some(RefusedByCanary | Rejected | VotedDown))
+        && rejected.doubt.is_none()
+}
+
+/// The state in which this content is offered. Its values stay on record as rejected, so that no
+/// other change brings them to the pods meanwhile.
+#[must_use]
+pub fn begin(head: &Head, hash: &str) -> RolloutState {
+    let mut state = head.rollout_state.clone();
+    amend(&mut state, hash, |rejected| {
+        rejected.standing = ContentStanding::Retried;
+        rejected.retries = rejected.retries.saturating_add(1);
+    });
+    state
+}

@@ -1,0 +1,78 @@
+//! Reads what the decisions about a config need to know of one of its pods. Pure.
+
+use std::{borrow::Cow, collections::BTreeMap};
+
+use jiff::Timestamp;
+use kube::ResourceExt;
+use quorate_crds::{DistributedConfig, Rollout, names};
+
+use super::{
+    health, pinned,
+    pods::{PodObject, read_pod},
+};
+use crate::{
+    Key,
+    decide::facts::rollout_of,
+    store::{Pod, ReplicaReport, Store, health::Lifetime},
+};
+
+/// Reads the pods of one list, whether a selector or their reports have led to them.
+pub(super) struct PodReader<'a> {
+    config: &'a DistributedConfig,
+    name: String,
+    rollout: Cow<'a, Rollout>,
+    /// The reports, by pod uid.
+    pub reports: BTreeMap<String, ReplicaReport>,
+}
+
+impl<'a> PodReader<'a> {
+    pub fn new(store: &Store, config: &'a DistributedConfig) -> Self {
+        Self {
+            config,
+            name: config.name_any(),
+            rollout: rollout_of(&config.spec),
+            reports: store.replicas(&Key::of(config)),
+        }
+    }
+
+    /// Whether a pod that has ended can matter: a Job's may have run a candidate, and kubelet may
+    /// have evicted one because of it.
+    pub fn needs_ended_pods(&self) -> bool {
+        !self.rollout.steps.is_empty()
+    }
+
+    /// Returns `None` for a pod that plays no part.
+    pub fn read(&self, object: &PodObject) -> Option<Pod> {
+        let (config, name) = (self.config, &self.name);
+        let is_gated = self.rollout.health_gate().is_some();
+        let mut pod = read_pod(object, &self.rollout.steps, Timestamp::now())?;
+        let is_reporting = self.reports.contains_key(&pod.uid);
+        if pod.health.lifetime == Lifetime::Succeeded {
+            return is_reporting.then_some(pod);
+        }
+        // A sidecar that reports does not know of the pin, and follows the head.
+        let pin = names::pin(name);
+        if object.annotations().contains_key(&pin) && !is_reporting
+            || config.spec.workload.is_some()
+        {
+            pod.health.origin = Some(Box::new(pinned::origin(object, &pin)));
+        }
+        if pod.health.lifetime == Lifetime::Evicted {
+            return is_gated.then_some(pod);
+        }
+        pod.health.code = is_gated.then(|| health::code(&object.spec));
+        pod.health.is_told = health::readers::is_told(&object.metadata, name);
+        pod.health.has_sidecar = health::waiting::has_sidecar(&object.metadata, &object.spec, name);
+        if let Some(status) = object.status.as_ref().filter(|_| !pod.terminating) {
+            let parts = (&object.metadata, &object.spec, status);
+            pod.health.lacks_files = health::waiting::read(config, parts, pod.health.listed_at);
+        }
+        let may_read_otherwise = is_reporting
+            || object.spec.mount(&names::head_name(name))
+            || !config.spec.outputs.is_empty();
+        if !may_read_otherwise && health::waiting::lacks_label(object, name) {
+            health::waiting::note_missing_label(&mut pod);
+        }
+        Some(pod)
+    }
+}
