@@ -5,7 +5,10 @@ use std::{
     fs::{self, File},
     io::{self, Write},
     path::{Path, PathBuf},
-    sync::{Arc, LazyLock},
+    sync::{
+        Arc, LazyLock,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
@@ -44,6 +47,9 @@ pub const BROKEN: &str = "broken";
 
 /// The annotation of a pod with a reload hook, whose status its scenario writes.
 pub const APPLICATION: &str = "application";
+
+/// While a file of this name exists, all reload hooks refuse all files.
+pub const BROKEN_HOOKS: &str = "broken-hooks";
 
 /// How long after its start a sidecar's disk and check may fail.
 const TROUBLED: Duration = Duration::from_secs(40);
@@ -249,19 +255,52 @@ fn check(pod: String, trouble: Trouble) -> Check {
     })
 }
 
-/// Returns the application's reload hook, which does not take `refused` content.
+/// Returns the application's reload hook, which does not take `refused` content. It keeps a
+/// `sticky` value, and then refuses all files.
 fn reload(pod: String) -> Check {
+    let has_kept_a_value = AtomicBool::new(false);
     Box::new(move |_| {
         let text = fs::read_to_string(Path::new(&pod).join("web/app.json")).unwrap_or_default();
+        let values: Value = text.parse().unwrap_or_default();
+        has_kept_a_value.fetch_or(values["quality"] == "sticky", Ordering::Relaxed);
+        let is_refused = text.contains("refused")
+            || has_kept_a_value.load(Ordering::Relaxed)
+            || Path::new(BROKEN_HOOKS).exists()
+            || !Database::accepts(
+                values["password"].as_str().unwrap_or_default(),
+                Login::InHook,
+            );
         Box::pin(async move {
             sleep(dice::skewed(0.2)).await;
-            if text.contains("refused") {
+            if is_refused {
                 Err(HookError::Rejected("bad content".into()))
             } else {
                 Ok(())
             }
         })
     })
+}
+
+/// Where an application notices that its password does not work.
+#[derive(Clone, Copy, Debug)]
+pub enum Login {
+    InProbe,
+    InHook,
+}
+
+/// The passwords that work. They are kept in a file, since a hook cannot see the world.
+pub struct Database;
+
+impl Database {
+    /// From now on, only these passwords work.
+    pub fn accept(passwords: &[&str], login: Login) {
+        fs::write(format!("{login:?}"), passwords.join("\n")).unwrap();
+    }
+
+    pub fn accepts(password: &str, login: Login) -> bool {
+        let accepted = fs::read_to_string(format!("{login:?}")).ok();
+        accepted.is_none_or(|all| all.lines().any(|known| known == password))
+    }
 }
 
 /// A disk on which calls fail or end the process. The application reads after each call that could

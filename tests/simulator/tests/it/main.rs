@@ -79,9 +79,9 @@ fn the_first_seeds_of_protected_workloads_keep_all_promises() {
 
 #[test]
 fn the_first_seeds_of_verdicts_keep_all_promises() {
-    let summary = simulate("--from 900 --seeds 26");
+    let summary = simulate("--from 900 --seeds 48");
     // The first story and the last.
-    for told in ["each-workload", "rejections-stay"] {
+    for told in ["each-workload", "revoked-password"] {
         assert!(summary.contains(told), "no {told}: {summary}");
     }
 }

@@ -27,6 +27,7 @@ struct Container {
     /// How the application behaves, and since when.
     behaviour: (String, i64),
     quality: String,
+    password: String,
     /// The start of the present run, or of the next one.
     start: i64,
     last_run: Option<(i64, i64)>,
@@ -74,6 +75,7 @@ impl Container {
             && match behaviour {
                 "unready" => age < NOTICE && self.ready.0,
                 "late hang" => age < LATE,
+                "slow start" => false,
                 "flapping" => age % 4 < 2,
                 "blip" => !(2..7).contains(&age),
                 _ => true,
@@ -155,11 +157,14 @@ pub fn start(world: &mut World) {
                 });
             if container.hash != *hash {
                 container.hash.clone_from(hash);
-                container.quality = world.trace.values(hash)["quality"].as_str().unwrap().into();
+                let values = world.trace.values(hash);
+                container.quality = values["quality"].as_str().unwrap().into();
+                container.password = values["password"].as_str().unwrap().into();
             }
+            let is_locked_out = !node::Database::accepts(&container.password, node::Login::InProbe);
             let is_picky = pod["metadata"]["labels"]["workload"] == "billing";
             let behaviour = match annotation(pod, node::BROKEN).unwrap_or(&container.quality) {
-                _ if is_overloaded => "unready",
+                _ if is_overloaded || is_locked_out => "unready",
                 "picky" if is_picky => "unready",
                 behaviour => behaviour,
             }

@@ -1,6 +1,8 @@
 //! Changes that only a later pod, another workload or time shows to be bad, and disturbances that
 //! make a good one look so. Each seed tells one story, and the odd seeds tell its control.
 
+mod second_events;
+
 use std::{cell::Cell, rc::Rc, time::Duration};
 
 use quorate_crds::{WorkloadKind, names};
@@ -22,7 +24,7 @@ use crate::{
 
 type Story = fn(&mut Stage<'_>) -> Outcome;
 
-const STORIES: [(&str, Story); 13] = [
+const STORIES: [(&str, Story); 24] = [
     ("each-workload", each_workload),
     ("slow-leak", slow_leak),
     ("second-change", second_change),
@@ -36,12 +38,31 @@ const STORIES: [(&str, Story); 13] = [
     ("fallback", fallback),
     ("unconfirmed", unconfirmed),
     ("rejections-stay", rejections_stay),
+    ("steps-without-gates", second_events::steps_without_gates),
+    ("second-edit", second_events::second_edit),
+    (
+        "correction-beside-a-hung-pod",
+        second_events::correction_beside_a_hung_pod,
+    ),
+    ("lost-canary", second_events::lost_canary),
+    ("kept-value", second_events::kept_value),
+    ("outage-of-one-pod", second_events::outage_of_one_pod),
+    ("cure", second_events::cure),
+    ("early-password", second_events::early_password),
+    (
+        "early-password-of-one-pod",
+        second_events::early_password_of_one_pod,
+    ),
+    ("refused-password", second_events::refused_password),
+    ("revoked-password", second_events::revoked_password),
 ];
 
-/// A world with a Deployment `web` of three pods.
+/// A world with a Deployment `web`.
 struct Stage<'a> {
     world: &'a mut World,
     is_control: bool,
+    /// How many pods `web` wants: three, unless a story changes that.
+    replicas: Rc<Cell<usize>>,
     /// While it is set, no operator starts.
     is_unattended: Rc<Cell<bool>>,
 }
@@ -53,6 +74,7 @@ pub fn run(world: &mut World) {
     let mut stage = Stage {
         world,
         is_control: turn % 2 == 1,
+        replicas: Rc::new(Cell::new(3)),
         is_unattended: Rc::default(),
     };
     let result = story(&mut stage);
@@ -75,13 +97,15 @@ fn immediate() -> Value {
 impl Stage<'_> {
     /// Starts everything. With `may_evict`, the operator has the rights of `workloads.enabled`.
     fn begin(&mut self, rollout: &Value, may_evict: bool) {
-        let selector = json!({"matchLabels": {"app": "web"}});
+        // A Canary does without a selector, so its stories are told both ways.
+        let has_selector = rollout["strategy"] != "Canary" || dice::chance(0.5);
+        let selector = has_selector.then(|| json!({"matchLabels": {"app": "web"}}));
         config::create(
             self.world,
             json!({"rollout": rollout, "selector": selector}),
         );
         config::patch(self.world, json!({"revisionHistoryLimit": 5}));
-        self.deploy("web", 3);
+        self.deploy("web", Rc::clone(&self.replicas));
         let is_unattended = Rc::clone(&self.is_unattended);
         self.world.supervise("operator", async move |link| {
             let settings = Settings {
@@ -103,9 +127,9 @@ impl Stage<'_> {
     }
 
     /// Keeps this many pods of a workload running.
-    fn deploy(&mut self, name: &'static str, replicas: usize) {
+    fn deploy(&mut self, name: &'static str, replicas: Rc<Cell<usize>>) {
         self.world.control(move |world| {
-            for _ in pods_of(world, name).len()..replicas {
+            for _ in pods_of(world, name).len()..replicas.get() {
                 let mut pod = container::pod();
                 pod["metadata"]["labels"]["workload"] = name.into();
                 pod["metadata"]["ownerReferences"] = json!([{
@@ -163,7 +187,7 @@ impl Stage<'_> {
         self.pass(300);
         let head = config::head(self.world)?;
         require!(
-            (head.revision, self.ready()) == (revision, 3),
+            (head.revision, self.ready()) == (revision, self.replicas.get()),
             "it has not stayed: {}",
             status(self.world)
         );
@@ -201,7 +225,7 @@ fn pods_of(world: &World, workload: &str) -> Vec<String> {
 
 /// A change that breaks only a small workload is never published, and a good one is tried there.
 fn each_workload(stage: &mut Stage<'_>) -> Outcome {
-    stage.deploy("billing", 1);
+    stage.deploy("billing", Rc::new(Cell::new(1)));
     stage.begin(&canary(), false);
     let billing = pods_of(stage.world, "billing").remove(0);
     for _ in 0..4 {

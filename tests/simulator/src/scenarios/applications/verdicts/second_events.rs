@@ -1,0 +1,363 @@
+//! Stories in which a second thing happens during a trial: another edit, a lost pod, an outage, or
+//! a database that switches its password.
+
+use std::fs;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use quorate_sim_kernel::now;
+use quorate_testing::require;
+use serde_json::{Value, json};
+
+use super::{
+    Outcome, Stage, await_phase, break_pods, canary, exposed, has_reason, immediate, pods_of,
+    status, until,
+};
+use crate::{
+    checks::values,
+    dice,
+    node::{BROKEN_HOOKS, Database, Login},
+    scenarios::config,
+};
+
+fn one_line() -> Value {
+    json!({"strategy": "Canary"})
+}
+
+impl Stage<'_> {
+    fn begin_with(&mut self, replicas: usize, rollout: &Value) {
+        self.replicas.set(replicas);
+        self.begin(rollout, true);
+    }
+
+    fn pods_ever(&self) -> usize {
+        let writes = self.world.trace.of("Pod");
+        writes.filter(|write| write.before.is_null()).count()
+    }
+
+    fn password(&self) -> String {
+        let secret = self.world.get("Secret", "secret");
+        let bytes = BASE64_STANDARD.decode(secret["data"]["password"].as_str().unwrap());
+        String::from_utf8(bytes.unwrap()).unwrap()
+    }
+
+    fn make_the_secret_independent(&mut self) {
+        let mut layers = self.world.get("DistributedConfig", "web")["spec"]["layers"].clone();
+        layers[2]["independent"] = true.into();
+        config::patch(self.world, json!({"layers": layers}));
+        self.pass(15);
+    }
+
+    /// Writes a password that the database does not accept yet. Returns the old one and the new
+    /// one.
+    fn rotate_early(&mut self, login: Login) -> (String, String) {
+        let old = self.password();
+        Database::accept(&[&old], login);
+        config::edit_secret(self.world);
+        (old, self.password())
+    }
+
+    /// Expects that all pods work with this password in time.
+    fn ends_with_password(&mut self, seconds: u64, password: &str) -> Outcome {
+        until(self.world, (seconds, "new password"), |world| {
+            config::head(world).is_ok_and(|head| values(head)["password"] == password)
+        })?;
+        self.ends_published(90)
+    }
+
+    /// Lets time pass, and expects that this many pods are ready throughout.
+    fn keeps_serving(&mut self, seconds: u64, pods: usize) -> Outcome {
+        for _ in 0..seconds {
+            self.pass(1);
+            require!(
+                self.ready() >= pods,
+                "{} pods serve: {}",
+                self.ready(),
+                status(self.world)
+            );
+        }
+        Ok(())
+    }
+}
+
+/// A canary that keeps crashing passes no step, even without a gate. One restart is no failure.
+pub fn steps_without_gates(stage: &mut Stage<'_>) -> Outcome {
+    let steps = json!([{"pods": 1, "bakeTime": "30s"}]);
+    stage.begin_with(2, &json!({"strategy": "Canary", "steps": steps}));
+    let (good, began) = (stage.hash()?, now());
+    if stage.is_control {
+        config::edit(stage.world, "late crash");
+        return await_phase(stage.world, 45, "Published");
+    }
+    config::edit(stage.world, "crash");
+    await_phase(stage.world, 20, "RolledBack")?;
+    stage.shows("keep crashing")?;
+    stage.ends_on(0, &good)?;
+    require!(exposed(stage.world, began).len() == 1, "it has spread");
+    require!(stage.pods_ever() == 2, "a pod was evicted");
+    Ok(())
+}
+
+/// A second edit that keeps the mistake fails on the same pod, and a correction passes there.
+pub fn second_edit(stage: &mut Stage<'_>) -> Outcome {
+    stage.begin_with(dice::pick(&[1, 3]), &one_line());
+    let (good, began) = (stage.hash()?, now());
+    config::edit(stage.world, "unready");
+    stage.pass(dice::pick(&[3, 9, 13]));
+    stage.change("unready");
+    stage.pass(1);
+    stage.may_fail_over();
+    if stage.is_control {
+        return stage.ends_published(150);
+    }
+    await_phase(stage.world, 60, "RolledBack")?;
+    stage.ends_on(0, &good)?;
+    require!(
+        exposed(stage.world, began).len() == 1,
+        "a second pod had it"
+    );
+    require!(stage.candidates() == 2, "{} candidates", stage.candidates());
+    Ok(())
+}
+
+/// No files cure a pod that hangs, so its failure does not cost the correction that follows.
+pub fn correction_beside_a_hung_pod(stage: &mut Stage<'_>) -> Outcome {
+    stage.begin_with(2, &canary());
+    let good = stage.hash()?;
+    config::edit(stage.world, "hang");
+    stage.pass(9);
+    stage.change("hang");
+    stage.keeps_serving(200, 1)?;
+    if stage.is_control {
+        stage.ends_published(0)
+    } else {
+        stage.ends_on(0, &good)
+    }
+}
+
+/// The last pod that serves waits for the successor of a deleted canary, but not after a
+/// scale-down.
+pub fn lost_canary(stage: &mut Stage<'_>) -> Outcome {
+    stage.begin_with(2, &one_line());
+    let began = now();
+    stage.change("unready");
+    stage.pass(2);
+    let canary = exposed(stage.world, began).remove(0);
+    let mut others = pods_of(stage.world, "web");
+    others.retain(|pod| *pod != canary);
+    stage.replicas.set(if stage.is_control { 1 } else { 2 });
+    stage.world.api("Pod").delete(&canary);
+    if stage.is_control {
+        return stage.ends_published(160);
+    }
+    until(stage.world, (5, "successor"), |world| {
+        pods_of(world, "web").len() == 2
+    })?;
+    let mut successors = pods_of(stage.world, "web");
+    successors.retain(|pod| !others.contains(pod));
+    break_pods(stage.world, &successors, Some("slow start"));
+    stage.pass(25);
+    require!(
+        !exposed(stage.world, began).contains(&others[0]),
+        "the last pod got the edit"
+    );
+
+    break_pods(stage.world, &successors, None);
+    stage.keeps_serving(40, 1)?;
+    await_phase(stage.world, 0, "RolledBack")
+}
+
+/// An application that keeps a refused value fails its canary and is replaced. A hook that has
+/// never worked stops nothing.
+pub fn kept_value(stage: &mut Stage<'_>) -> Outcome {
+    if stage.is_control {
+        fs::write(BROKEN_HOOKS, "").unwrap();
+    }
+    stage.begin_with(3, &canary());
+    let (good, began) = (stage.hash()?, now());
+    stage.change("sticky");
+    if stage.is_control {
+        await_phase(stage.world, 60, "Published")?;
+        stage.pass(15);
+        require!(
+            has_reason(stage.world, "PodsHealthy", "ReloadFailing"),
+            "{}",
+            status(stage.world)
+        );
+        return Ok(());
+    }
+    await_phase(stage.world, 15, "RolledBack")?;
+    require!(exposed(stage.world, began).len() == 1, "it has spread");
+    stage.ends_on(0, &good)?;
+    require!(
+        (stage.pods_ever(), stage.candidates()) == (4, 1),
+        "{}",
+        status(stage.world)
+    );
+    // An outage also makes a hook refuse both sets, but that ends by itself.
+    config::edit(stage.world, "good");
+    await_phase(stage.world, 60, "Published")?;
+    fs::write(BROKEN_HOOKS, "").unwrap();
+    config::edit(stage.world, "good");
+    await_phase(stage.world, 15, "RolledBack")?;
+    fs::remove_file(BROKEN_HOOKS).unwrap();
+    stage.ends_published(90)
+}
+
+/// The only pod and its successor meet an outage, after which a good change arrives. A bad one is
+/// not tried again.
+pub fn outage_of_one_pod(stage: &mut Stage<'_>) -> Outcome {
+    stage.begin_with(1, &one_line());
+    let (old, password) = (stage.hash()?, stage.password());
+    stage.change("hang");
+    stage.pass(5);
+    if !stage.is_control {
+        stage.pass(120);
+        stage.ends_on(0, &old)?;
+        require!(stage.candidates() == 1, "{} candidates", stage.candidates());
+        return Ok(());
+    }
+    Database::accept(&[], Login::InProbe);
+    stage.pass(dice::pick(&[35, 65, 200]));
+    Database::accept(&[&password], Login::InProbe);
+    stage.ends_published(240)?;
+    require!(stage.hash()? != old, "the change is lost");
+    Ok(())
+}
+
+/// A change that cures failing pods does not wait out its steps. Any other change does.
+pub fn cure(stage: &mut Stage<'_>) -> Outcome {
+    stage.begin_with(3, &json!({"strategy": "Canary", "stepBakeTime": "100s"}));
+    let old = stage.hash()?;
+    if !stage.is_control {
+        Database::accept(&[], Login::InProbe);
+    }
+    stage.pass(30);
+    config::edit_secret(stage.world);
+    if !stage.is_control {
+        Database::accept(&[&stage.password()], Login::InProbe);
+    }
+    stage.pass(if stage.is_control { 195 } else { 45 });
+    require!(
+        (stage.hash()? == old) == stage.is_control,
+        "{}",
+        status(stage.world)
+    );
+    if !stage.is_control {
+        let head = config::head(stage.world)?;
+        require!(
+            head.last_passed() != Some(head.revision),
+            "it has passed for other configs"
+        );
+    }
+    stage.ends_published(30)
+}
+
+/// A password on which a pod fails is offered to that pod until it works, under any strategy. One
+/// that never works costs no other pod, no eviction and no history.
+pub fn early_password(stage: &mut Stage<'_>) -> Outcome {
+    stage.begin_with(3, &dice::pick(&[one_line(), immediate()]));
+    stage.make_the_secret_independent();
+    let (old, new) = stage.rotate_early(Login::InProbe);
+    await_phase(stage.world, 30, "RolledBack")?;
+    stage.pass(5);
+    let (revision, began) = (config::head(stage.world)?.revision, now());
+    stage.may_fail_over();
+    stage.keeps_serving(
+        if stage.is_control {
+            4200
+        } else {
+            dice::pick(&[15, 100])
+        },
+        2,
+    )?;
+    require!(
+        exposed(stage.world, began).len() == 1,
+        "{:?} had offers",
+        exposed(stage.world, began)
+    );
+    require!(
+        config::head(stage.world)?.revision == revision,
+        "an offer was published"
+    );
+    if stage.is_control {
+        require!(
+            (8..=11).contains(&stage.candidates()),
+            "{} candidates",
+            stage.candidates()
+        );
+        await_phase(stage.world, 0, "RolledBack")?;
+    } else {
+        let accepted = if dice::chance(0.5) {
+            vec![&*old, &*new]
+        } else {
+            vec![&*new]
+        };
+        Database::accept(&accepted, Login::InProbe);
+        stage.ends_with_password(260, &new)?;
+    }
+    require!(stage.pods_ever() == 3, "a pod was evicted");
+    Ok(())
+}
+
+/// The only pod is not taken down for an offer, and gets the password when the old one fails.
+pub fn early_password_of_one_pod(stage: &mut Stage<'_>) -> Outcome {
+    stage.begin_with(1, &one_line());
+    stage.make_the_secret_independent();
+    let (_, new) = stage.rotate_early(Login::InProbe);
+    await_phase(stage.world, 30, "RolledBack")?;
+    stage.pass(5);
+    stage.keeps_serving(dice::pick(&[10, 200]), 1)?;
+    if stage.is_control {
+        return stage.keeps_serving(300, 1);
+    }
+    Database::accept(&[&new], Login::InProbe);
+    stage.pass(40);
+    stage.keeps_serving(5, 1)?;
+    stage.ends_with_password(150, &new)
+}
+
+/// A refusal that leaves the pod ready is tried again even with one replica. An edit goes on
+/// without that password meanwhile.
+pub fn refused_password(stage: &mut Stage<'_>) -> Outcome {
+    let rollout = dice::pick(&[canary(), json!({"strategy": "Quorum"}), json!({})]);
+    stage.begin_with(dice::pick(&[1, 3]), &rollout);
+    stage.make_the_secret_independent();
+    let (old, new) = stage.rotate_early(Login::InHook);
+    await_phase(stage.world, 15, "RolledBack")?;
+    stage.pass(dice::pick(&[10, 11, 50]));
+    if stage.is_control {
+        let mut layers = stage.world.get("DistributedConfig", "web")["spec"]["layers"].clone();
+        layers[0]["inline"]["edited"] = true.into();
+        config::patch(stage.world, json!({"layers": layers}));
+        stage.pass(60);
+        let published = values(config::head(stage.world)?);
+        require!(
+            published["edited"] == true && published["password"] == old,
+            "{}",
+            status(stage.world)
+        );
+    }
+    Database::accept(&[&old, &new], Login::InHook);
+    stage.ends_with_password(220, &new)?;
+    require!(
+        stage.pods_ever() == stage.replicas.get(),
+        "a pod was evicted"
+    );
+    Ok(())
+}
+
+/// A Secret that is not independent returns when the old password is revoked, and not before.
+pub fn revoked_password(stage: &mut Stage<'_>) -> Outcome {
+    stage.begin_with(dice::pick(&[1, 2, 3]), &one_line());
+    let good = stage.hash()?;
+    let (_, new) = stage.rotate_early(Login::InProbe);
+    await_phase(stage.world, 30, "RolledBack")?;
+    if stage.is_control {
+        stage.ends_on(0, &good)?;
+        require!(stage.candidates() == 1, "{} candidates", stage.candidates());
+        return Ok(());
+    }
+    stage.pass(dice::pick(&[0, 20, 700]));
+    Database::accept(&[&new], Login::InProbe);
+    stage.ends_with_password(300, &new)
+}
