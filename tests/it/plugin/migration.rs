@@ -16,6 +16,7 @@ async fn import(env: &TestEnv<'_>, manifest: &str) {
     let imported = plugin(env, "import configmap/web --apply");
     imported.says(0, "created");
     imported.says(0, "--config web --canary");
+    imported.says(0, "rollout: {strategy: Canary}");
     env.reason("web", "Published").await;
 }
 
