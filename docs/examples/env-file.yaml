@@ -8,6 +8,7 @@ spec:
   files:
   - {path: app.env}
   access: {serviceAccounts: [default]}
+  rollout: {strategy: Canary}
 ---
 apiVersion: apps/v1
 kind: Deployment

@@ -1,4 +1,5 @@
 # The README's first example: a config, and three pods that print its file once a second.
+# One pod tries a change for 15 s, then half of the pods do, and they must stay healthy.
 apiVersion: quorate.io/v1alpha1
 kind: DistributedConfig
 metadata:
@@ -10,11 +11,7 @@ spec:
   files:
   - path: app.yaml                        # or .json, .toml, .properties, .env, or a template
   access: {serviceAccounts: [default]}    # whose pods may read it
-  selector: {matchLabels: {app: hello}}
-  rollout:                                # one pod tries a change for 15 s, and must stay healthy
-    strategy: Canary
-    steps: [{pods: 1, bakeTime: 15s}]
-    gates: [{name: ready, podsReady: {}}]
+  rollout: {strategy: Canary, stepBakeTime: 15s}
 ---
 apiVersion: apps/v1
 kind: Deployment

@@ -1,5 +1,5 @@
 # A change goes to the pods of one track, then to one zone, and waits for a person. After it has
-# reached all pods, the error rate can still take it back for ten minutes.
+# reached all pods, the error rate can still roll it back for ten minutes.
 apiVersion: quorate.io/v1alpha1
 kind: DistributedConfig
 metadata:
@@ -20,6 +20,7 @@ spec:
     - pause: {}
     bakeTime: 10m
     gates:
+    - {name: ready, podsReady: {}}    # only the default steps have this gate by themselves
     - name: errors
       interval: 15s
       prometheus: {url: "http://prometheus.monitoring.svc", query: "job:errors:rate5m", max: 0.5}

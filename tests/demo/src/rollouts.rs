@@ -166,9 +166,11 @@ impl Rollouts {
     pub async fn quorum_accepts(&self) -> Result<()> {
         println!("\n7. spec.rollout.strategy: Quorum. The pods vote before any of them gets it");
         println!("   format: 2, for which {} is too old:", pods::name(4));
-        let rollout = json!({"strategy": "Quorum", "quorum": "Majority", "steps": null});
+        let rollout = json!({"strategy": "Quorum", "quorum": "Majority", "stepBakeTime": null});
+        // A Quorum also counts silent pods, so it needs a selector to find them.
+        let rules = json!({"selector": {"matchLabels": {"app": CONFIG}}, "rollout": rollout});
         let start = self
-            .change_with(json!({"format": 2, "disk": "mirrored"}), rollout)
+            .change_with(json!({"format": 2, "disk": "mirrored"}), rules)
             .await?;
         let outcome = self.outcome(4, start).await?;
         ensure!(
@@ -242,9 +244,9 @@ impl Rollouts {
         println!("\n8. A canary again. The application refuses a reload, and the change goes back");
         println!("   disk: missing, which no check notices:");
         let steps = json!([{"pods": 1, "bakeTime": "2s"}]);
-        let rollout = json!({"strategy": "Canary", "quorum": null, "steps": steps});
+        let rules = json!({"rollout": {"strategy": "Canary", "quorum": null, "steps": steps}});
         let start = self
-            .change_with(json!({"format": 1, "disk": "missing"}), rollout)
+            .change_with(json!({"format": 1, "disk": "missing"}), rules)
             .await?;
         let outcome = self.outcome(6, start).await?;
         ensure!(
@@ -277,10 +279,10 @@ impl Rollouts {
         self.change_with(values, json!({})).await
     }
 
-    /// Changes the values and the rollout rules. Returns the time.
-    async fn change_with(&self, values: Value, rollout: Value) -> Result<Timestamp> {
+    /// Changes the values and other fields of the spec. Returns the time.
+    async fn change_with(&self, values: Value, mut spec: Value) -> Result<Timestamp> {
         let start = Timestamp::now();
-        let spec = json!({"layers": [{"name": "base", "inline": values}], "rollout": rollout});
+        spec["layers"] = json!([{"name": "base", "inline": values}]);
         api::change(&self.client, CONFIG, spec).await?;
         Ok(start)
     }

@@ -35,7 +35,9 @@ async fn a_canary_goes_by_place_pauses_and_bakes() {
     let env = namespace(&fixture.cluster);
     let (address, errors) = prometheus().await;
     let example = fs::read_to_string(root().join("docs/examples/rollout-by-zone.yaml")).unwrap();
+    // No kubelet runs these pods, so only the error rate judges them.
     let example = example
+        .replace("- {name: ready, podsReady: {}}", "")
         .replace("prometheus.monitoring.svc", &address)
         .replace("15s", "1s");
     let example = example.replace("- pause", "- nodes: [of-node]\n    - pause");

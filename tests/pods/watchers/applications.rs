@@ -98,7 +98,9 @@ async fn files_go_where_and_to_whom_the_pod_says() {
 
     let nginx = test_app.ready("nginx").await;
     serves(&nginx, 1).await;
-    let patch = r#"[{"op": "replace", "path": "/spec/layers/0/inline/value", "value": 2}]"#;
+    // The example's Canary would take two minutes, and might choose the pod without nginx.
+    let patch = r#"[{"op": "remove", "path": "/spec/rollout"},
+        {"op": "replace", "path": "/spec/layers/0/inline/value", "value": 2}]"#;
     test_app
         .kubectl(&["patch", "dcfg", "site", "--type=json", "-p", patch])
         .unwrap();

@@ -87,7 +87,7 @@ impl Service<'_> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "`make soak` runs it, since it waits for twelve trials; watchers::compared has chokidar"]
+#[ignore = "`make soak` runs it, since it waits for twelve rollouts; watchers::compared has chokidar"]
 async fn five_changes_arrive_and_a_crash_stops_at_its_canary() {
     let Some(cluster) = site::installed().await else {
         return;
