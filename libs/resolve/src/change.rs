@@ -68,17 +68,10 @@ pub fn vanished(
 
 /// The problem of a change that waits for a person.
 pub(crate) fn denial(config: &DistributedConfig, reason: &str) -> Problem {
-    Problem::new(
-        ProblemKind::TransitionDenied,
-        format!("{reason:.450}{}", way_past_denial(config)),
-    )
-}
-
-/// The end of the reason of such a problem.
-#[must_use]
-pub fn way_past_denial(config: &DistributedConfig) -> String {
     let name = config.name_any();
-    format!("; if the change is meant, run `kubectl quorate allow {name}`")
+    Problem::new(ProblemKind::TransitionDenied, format!("{reason:.450}")).advising(&format!(
+        "if the change is meant, run `kubectl quorate allow {name}`"
+    ))
 }
 
 /// Returns why new files may not replace the published ones.

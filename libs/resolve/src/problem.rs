@@ -143,6 +143,9 @@ pub struct Problem {
     pub position: Option<Position>,
     /// The reason, and what to do.
     pub reason: String,
+    /// Where in `reason` the advice begins that [`Problems::without_advice`] leaves out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    advice_at: Option<u16>,
 }
 
 impl Problem {
@@ -155,7 +158,24 @@ impl Problem {
             pointer: None,
             position: None,
             reason: shortened(reason.as_ref()),
+            advice_at: None,
         }
+    }
+
+    /// Ends the reason with advice, which a status gives in its next step instead.
+    #[must_use]
+    pub fn advising(mut self, advice: &str) -> Self {
+        self.advice_at = self.reason.len().try_into().ok();
+        self.reason = shortened(&format!("{}; {advice}", self.reason));
+        self
+    }
+
+    fn without_advice(mut self) -> Self {
+        let end = self.advice_at.take().map(usize::from);
+        if let Some(cause) = end.and_then(|end| self.reason.get(..end)) {
+            self.reason = cause.to_owned();
+        }
+        self
     }
 
     /// Sets the part that has the problem.
@@ -260,6 +280,13 @@ impl Problems {
             ));
         }
         Self(list)
+    }
+
+    /// The problems without what [`Problem::advising`] has added.
+    #[must_use]
+    pub fn without_advice(&self) -> Self {
+        let all = self.0.iter().cloned();
+        Self(all.map(Problem::without_advice).collect())
     }
 }
 

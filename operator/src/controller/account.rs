@@ -18,7 +18,11 @@ use crate::{
     protection, revisions,
     status::{
         ConditionSet,
-        account::{self, Facts, Neighbour, Told, config::Written},
+        account::{
+            self, Told,
+            config::Written,
+            workload::{Facts, Neighbour, add_readers, rejected_sources},
+        },
     },
     store::{HeadSnapshot, ObservedWorkload, SourceSnapshot, Tool, protections::HelmRevision},
 };
@@ -198,9 +202,9 @@ async fn of_workload(
         None => Some(Vec::new()),
     };
     let mut told = facts.tell(changed);
-    let rejected = account::rejected_sources(&told.account);
+    let rejected = rejected_sources(&told.account);
     let readers = protection::other_readers(operator, (&key, &workload.reference), rejected).await;
-    account::add_readers(&mut told.account, &readers);
+    add_readers(&mut told.account, &readers);
     store.keep_account(config, &told.account);
     told
 }

@@ -71,20 +71,18 @@ impl<'a> Attempt<'a> {
         let persists = store.failures(&key).is_some_and(|failures| {
             failures.count >= PATIENCE.0 || failures.since.elapsed() >= PATIENCE.1
         });
-        let mut conditions = error.conditions(self.config);
+        let conditions = error.conditions(self.config);
         if conditions.reason.is_transient() && !persists {
             return;
         }
         let previous = store.account(&key);
         let known = (self.config, previous.as_deref());
         let told = account::without_verdict(known, &conditions, None, store.clock.now());
-        conditions.message.clone_from(&told.message);
         store.keep_account(self.config, &told.account);
         let write = || {
             let report = Report {
                 run: None,
                 access,
-                conditions: &conditions,
                 told: &told,
             };
             Box::pin(write_status(self.operator, self.config, report))

@@ -226,16 +226,14 @@ async fn finish(
         .head()
         .filter(|_| config.spec.workload.is_some())
     {
-        let verdict = status::workload_verdict((&conditions, &told), &run.findings, head, &inputs);
+        let verdict = status::workload_verdict((config, &told), &run.findings, head, &inputs);
         let show = protection::show_verdict(operator, config, verdict);
         next_verdict = yielding(operator, &key, Box::pin(show)).await;
     }
     drop(inputs);
-    conditions.message.clone_from(&told.message);
     let report = Report {
         run: Some(run),
         access,
-        conditions: &conditions,
         told: &told,
     };
     let wait = write_status(operator, config, report)

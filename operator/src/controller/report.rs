@@ -15,7 +15,7 @@ use crate::{
     observe::{pods, read_config},
     status::{
         self, ConditionSet, DeliveryInputs, Notice, StatusInputs,
-        account::{self, Told},
+        account::{self, Told, workload::news_for_readers},
     },
     store::{AccessStatus, HeadSnapshot, STATUS_INTERVAL, Store, has_same_spec},
     volume_refresh,
@@ -52,9 +52,7 @@ pub(super) struct Report<'a> {
     pub run: Option<&'a Run>,
     /// The condition about `spec.access`.
     pub access: Option<&'a AccessStatus>,
-    /// The other conditions.
-    pub conditions: &'a ConditionSet,
-    /// The account.
+    /// The account and the other conditions.
     pub told: &'a Told,
 }
 
@@ -75,7 +73,7 @@ impl Report<'_> {
             let is_rollback =
                 |event: &&mut Event| event.reason.as_deref() == Some(Reason::RolledBack.as_str());
             for event in events.iter_mut().filter(is_rollback) {
-                self.told.word(event);
+                status::reword(event, &self.told.conditions.message);
             }
         }
         events
@@ -89,13 +87,13 @@ impl Report<'_> {
         now: Timestamp,
     ) -> Option<Event> {
         if config.spec.workload.is_none() {
-            return status::condition_warning(config, self.conditions, self.snapshot(), now);
+            return status::condition_warning(config, &self.told.conditions, self.snapshot(), now);
         }
         let key = Key::of(config);
         let workload = (operator.store.protections.get(&key).workload).map(|workload| {
             status::reference((&key.namespace, &workload.reference, &workload.state.uid))
         });
-        account::state_event((config, workload), self.told, self.conditions, now)
+        account::state_event((config, workload), self.told, now)
     }
 
     /// The warning about unhealthy pods. A protected workload needs it only if nothing else says
@@ -111,9 +109,9 @@ impl Report<'_> {
         let is_degraded = config.spec.workload.is_some() && state == WorkloadState::Waiting;
         let is_failing = state == WorkloadState::Failing || is_degraded;
         if is_failing {
-            self.told.word(&mut warning);
+            status::reword(&mut warning, &self.told.conditions.message);
         }
-        let is_untold = is_failing && self.conditions.ready == Some(true);
+        let is_untold = is_failing && self.told.conditions.ready == Some(true);
         (is_untold || config.spec.workload.is_none()).then_some(warning)
     }
 
@@ -142,7 +140,7 @@ impl Report<'_> {
         let store = &operator.store;
         let inputs = StatusInputs {
             delivery: snapshot.map(|snapshot| delivery_inputs(store, config, snapshot)),
-            conditions: self.conditions,
+            conditions: &self.told.conditions,
             access: self.access,
             account: Some(&self.told.account),
             snapshot,
@@ -252,7 +250,7 @@ pub(super) async fn write_status(
             if newest.status.as_ref().and_then(summary) != summary(&status) {
                 let ConditionSet {
                     reason, message, ..
-                } = report.conditions;
+                } = &report.told.conditions;
                 tracing::info!(config = %key, revision = status.revision, %reason, message);
             }
             operator.store.status_attempted(&key, false);
@@ -264,8 +262,7 @@ pub(super) async fn write_status(
                     .metadata
                     .managed_fields
                     .clone_from(&newest.metadata.managed_fields);
-                let has_news = account::news_for_readers(&written)
-                    != account::news_for_readers(&newest)
+                let has_news = news_for_readers(&written) != news_for_readers(&newest)
                     || status.observed_generation
                         != newest
                             .status

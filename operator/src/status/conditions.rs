@@ -30,6 +30,8 @@ pub struct ConditionSet {
     pub reason: Reason,
     /// The message of all three conditions.
     pub message: String,
+    /// The problems of layers or files, if those are the cause.
+    pub problems: Option<Problems>,
 }
 
 /// The conditions that follow from a run's outcome. `progress` and `problems` belong to the active
@@ -207,6 +209,7 @@ pub(super) fn invalid(problems: &Problems) -> ConditionSet {
         stalled: !waits,
         reason: Reason::Invalid(first.map_or(ProblemKind::Omitted, |problem| problem.kind)),
         message: problems.to_string(),
+        problems: Some(problems.clone()),
     }
 }
 
@@ -215,9 +218,7 @@ fn ready(reason: Reason) -> ConditionSet {
     ConditionSet {
         ready: Some(true),
         reconciling: false,
-        stalled: false,
-        reason,
-        message: String::new(),
+        ..reconciling(reason, String::new())
     }
 }
 
@@ -229,17 +230,16 @@ pub(super) fn reconciling(reason: Reason, message: String) -> ConditionSet {
         stalled: false,
         reason,
         message,
+        problems: None,
     }
 }
 
 /// The conditions if a person has to act.
 pub(super) fn stalled(reason: Reason, message: String) -> ConditionSet {
     ConditionSet {
-        ready: Some(false),
         reconciling: false,
         stalled: true,
-        reason,
-        message,
+        ..reconciling(reason, message)
     }
 }
 

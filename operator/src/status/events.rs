@@ -133,10 +133,7 @@ pub fn rollout_events(
         .as_ref()
         .filter(|entry| status.rolled_back != Some(entry.revision))
     {
-        let note = match config.spec.workload {
-            Some(_) => account::taken_back(account, entry),
-            None => account::config::taken_back(config, head, account, entry),
-        };
+        let note = account::taken_back(config, account, (head, entry));
         events.push(Draft::warning(entry.revision, "RolledBack", &note).build(config, now));
     }
     let Some(active) = rollout else {
@@ -364,6 +361,11 @@ pub fn volume_refresh_warning(
          --refresh-volumes requires the right to patch pods (chart: volumeRefresh.enabled)"
     );
     Draft::warning(revision, "VolumeRefreshDenied", &note).build(config, now)
+}
+
+/// Gives an event another note.
+pub fn reword(event: &mut Event, note: &str) {
+    event.note = Some(truncated(note, MAX_NOTE_BYTES));
 }
 
 /// An event before it is built. Its name is derived from the config's uid, the revision and the

@@ -40,10 +40,9 @@ use crate::{
 
 pub use conditions::{ConditionSet, conditions, run_failed};
 pub use delivery::DeliveryInputs;
-pub use events::layer_warnings;
 pub use events::{
-    access_warning, archive_warning, condition_warning, health_warning, publication_events,
-    restart_events, rollout_events, volume_refresh_warning,
+    access_warning, archive_warning, condition_warning, health_warning, layer_warnings,
+    publication_events, restart_events, reword, rollout_events, volume_refresh_warning,
 };
 pub use findings::Findings;
 pub use gates::gate_status;
@@ -266,6 +265,7 @@ fn condition_list(config: &DistributedConfig, inputs: &StatusInputs<'_>) -> Vec<
         stalled,
         reason,
         message,
+        ..
     } = inputs.conditions;
     let of_run = [
         ("Ready", *ready),

@@ -125,7 +125,13 @@ pub(super) fn leak(head: &Head, inputs: &RolloutInputs) -> Option<String> {
 /// What the workload itself is to show, while its pods do not run what was applied.
 #[must_use]
 pub fn workload_verdict(
-    (conditions, told): (&ConditionSet, &Told),
+    (
+        config,
+        Told {
+            account,
+            conditions,
+        },
+    ): (&DistributedConfig, &Told),
     findings: &Findings,
     head: &Head,
     inputs: &RolloutInputs,
@@ -146,10 +152,10 @@ pub fn workload_verdict(
     };
     // The verdict stands while a later change or a second try is under way.
     let message = match (rollback, failure) {
-        _ if told.account.state.needs_person() => told.message.clone(),
-        (Some(rollback), _) => account::taken_back(Some(&told.account), rollback),
+        _ if account.state.needs_person() => conditions.message.clone(),
+        (Some(rollback), _) => account::taken_back(config, Some(account), (head, rollback)),
         (None, Some(failure)) => format!("the release has failed: {}", failure.reason),
-        (None, None) => told.message.clone(),
+        (None, None) => conditions.message.clone(),
     };
     Some(ShownVerdict {
         reason: reason.to_owned(),

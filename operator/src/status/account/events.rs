@@ -1,24 +1,23 @@
-//! Builds the events of a protected workload: one for each state that its owner cares about.
+//! Builds the events of rollbacks and pins, and those of a protected workload's states.
 
 use jiff::Timestamp;
 use k8s_openapi::api::{core::v1::ObjectReference, events::v1::Event};
 use quorate_crds::{
-    Account, ChangeOutcome, DistributedConfig, RolledBack, WorkloadChange, WorkloadState,
+    Account, ChangeOutcome, DistributedConfig, RolledBack, WorkloadState, head::Head,
 };
 
-use super::Told;
-use crate::{
-    Reason,
-    status::{ConditionSet, events::Draft},
-};
+use super::{Advice, Terms, Told, history::revision_of, was_taken_back, with_next_step};
+use crate::{Reason, status::events::Draft};
 
 /// The event for a state that the status does not show yet. A warning is about the config, and is
 /// copied to the workload. A take-back has its event from the rollback itself.
 #[must_use]
 pub fn state_event(
     (config, workload): (&DistributedConfig, Option<ObjectReference>),
-    Told { account, message }: &Told,
-    conditions: &ConditionSet,
+    Told {
+        account,
+        conditions,
+    }: &Told,
     now: Timestamp,
 ) -> Option<Event> {
     let shown = config
@@ -28,6 +27,7 @@ pub fn state_event(
     if shown.is_some_and(|shown| occasion(shown) == occasion(account)) {
         return None;
     }
+    let message = &conditions.message;
     let step = format!("{} {}", occasion(account), conditions.reason);
     let outcome = account.change.as_ref().map(|change| change.outcome);
     let normal = |reason, note: &str| {
@@ -69,7 +69,7 @@ pub fn pin_warning(config: &DistributedConfig, told: &Told, now: Timestamp) -> O
     let shown = (config.status.as_ref()).and_then(|status| status.account.as_deref());
     let step = occasion(&told.account);
     let is_held = told.account.has_change_behind_pin() && told.account.state == WorkloadState::Held;
-    let draft = Draft::warning(0, Reason::Pinned.as_str(), &told.message).of_step(&step);
+    let draft = Draft::warning(0, Reason::Pinned.as_str(), &told.conditions.message).of_step(&step);
     (is_held && shown.is_none_or(|shown| occasion(shown) != step)).then(|| draft.build(config, now))
 }
 
@@ -83,19 +83,33 @@ pub fn occasion(account: &Account) -> String {
     format!("{} {made_at:?} {version:?}", account.state)
 }
 
-/// Says that a change was taken back, also when the account is about a later one.
+/// Says that a change was rolled back, also before its account or when that is about a later one.
 #[must_use]
-pub fn taken_back(account: Option<&Account>, rollback: &RolledBack) -> String {
-    let mut changes = account.into_iter().flat_map(|account| &account.history);
+pub fn taken_back(
+    config: &DistributedConfig,
+    account: Option<&Account>,
+    (head, rollback): (&Head, &RolledBack),
+) -> String {
+    let is_config = config.spec.workload.is_none();
+    let mut changes = account.into_iter().flat_map(Account::changes);
+    // The restart of a workload has the revision of the change before it, and no sources.
     let change = changes.find(|change| {
-        let revision = change.to.as_ref().and_then(|to| to.revision);
-        revision == Some(rollback.revision) && !change.sources.is_empty()
+        revision_of(change) == Some(rollback.revision) && (is_config || !change.sources.is_empty())
     });
-    let subject = change.map_or_else(
-        || "a change of the ConfigMaps or Secrets".to_owned(),
-        WorkloadChange::subject,
+    let subject = match change {
+        Some(change) => change.subject(),
+        None if is_config => "a change".to_owned(),
+        None => "a change of the ConfigMaps or Secrets".to_owned(),
+    };
+    let outcome = format!(
+        "{subject} {}: {}",
+        was_taken_back(config, rollback),
+        rollback.reason
     );
-    format!("{subject} was taken back: {}", rollback.reason)
+    // The next step for a workload depends on its release, which only its account knows.
+    let next =
+        is_config.then(|| Advice::after(head, rollback).next_step(&Terms::of(config, change)));
+    with_next_step(outcome, next.as_deref())
 }
 
 /// The note of the event that a protected workload's config has for each revision.

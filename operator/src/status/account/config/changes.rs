@@ -10,14 +10,14 @@ use quorate_crds::{
 };
 use quorate_resolve::difference::ChangedKeys;
 
-use super::{
-    Facts, edit,
-    readers::witness,
-    reading::{About, Reading},
-};
+use super::{Facts, edit, readers::witness};
 use crate::{
     decide::facts::RolloutInputs,
-    status::account::{history::conclude, short_digest},
+    status::account::{
+        About, Reading,
+        history::{conclude, revision_of, roll_back},
+        short_digest,
+    },
 };
 
 /// The most failed changes that are kept beside the current ones.
@@ -174,11 +174,11 @@ impl<'a> Changes<'a> {
             .rollback()
             .and_then(|last| self.position(last.revision));
         let subject = match reading.about {
-            About::Written => Some(0),
+            About::Lacking => Some(0),
             About::Tried if facts.is_baking() => published,
             About::Tried => proposed,
             About::Rejected => rejected,
-            About::Published | About::Pods => published,
+            About::Current | About::Pods => published,
         };
         let is_undone = pin.is_some_and(|pin| !pin.holds_change);
         for (index, change) in self.all.iter_mut().enumerate() {
@@ -186,7 +186,7 @@ impl<'a> Changes<'a> {
                 Some(reading).filter(|_| subject == Some(index) && reading.about != About::Pods);
             let outcome = match Some(index) {
                 _ if own
-                    .is_some_and(|own| (own.state, own.about) == (State::Held, About::Written))
+                    .is_some_and(|own| (own.state, own.about) == (State::Held, About::Lacking))
                     && revision_of(change).is_none() =>
                 {
                     Outcome::Held
@@ -204,7 +204,7 @@ impl<'a> Changes<'a> {
             // The cause of a failure stands when a pin follows it.
             let is_explained = change.cause.is_some()
                 && (outcome == change.outcome || change.outcome == Outcome::Failed);
-            let cause = own.and_then(|own| own.cause.as_ref());
+            let cause = own.and_then(|own| own.cause.as_deref());
             conclude(
                 change,
                 outcome,
@@ -256,16 +256,11 @@ fn of_published(
     }
 }
 
-/// The revision in which a change has last gone to pods.
-pub(super) fn revision_of(change: &WorkloadChange) -> Option<i64> {
-    change.to.as_ref()?.revision
-}
-
 fn take_back(change: &mut WorkloadChange, rollback: &RolledBack, inputs: &RolloutInputs) {
     if change.outcome != Outcome::TakenBack {
         change.witness = witness(rollback.revision, inputs).or(change.witness.take());
     }
-    conclude(change, Outcome::TakenBack, Some(&rollback.reason));
+    roll_back(change, rollback);
 }
 
 /// Notes a new rollback in the last account. By the end of the run, the pods may have other

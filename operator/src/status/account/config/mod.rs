@@ -1,44 +1,40 @@
-//! Tells the owner of a sidecar's config whether the pods have what was written. Pure.
+//! Finds the state of a sidecar's config, and what its account says beside that.
 //!
 //! 1. `changes` continues the list of changes, and `edit` names the keys and layers of a new one.
-//! 2. `reading` turns the decision of a run into a state, a cause and a kind of advice.
-//! 3. `readers` and `advice` put the rest into words.
-//! 4. `uses`, `users` and `secrets` tell of other configs, and of Secrets that wait.
+//! 2. `state` reads the decision of a run, and `readers` describes the pods.
+//! 3. `uses`, `users` and `secrets` tell of other configs, and of Secrets that wait.
 
-mod advice;
 mod changes;
 mod edit;
 mod readers;
-mod reading;
 mod secrets;
+mod state;
 mod users;
 mod uses;
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use kube::ResourceExt;
 use quorate_crds::{
-    Account, ChangeOutcome, DistributedConfig, PinEffect, RolledBack, Strategy, WorkloadChange,
-    WorkloadState as State, head::Head,
+    Account, ChangeOutcome, DistributedConfig, PinEffect, RolledBack, Strategy, WorkloadAction,
+    WorkloadChange, WorkloadState as State, head::Head,
 };
 use quorate_resolve::{Problems, difference::ChangedKeys};
 
 pub use self::changes::with_rollback;
-use self::{
-    advice::Advice,
-    changes::Changes,
-    readers::Readers,
-    reading::{About, Reading},
+use self::{changes::Changes, readers::Readers};
+use super::{
+    About, Advice, Builder, Detail, MAX_TEXT_BYTES, PinnedSources, Reading, Terms, Told,
+    advice::fitting, history::revision_of,
 };
-use super::{MAX_TEXT_BYTES, PinnedSources, Told, since, with_next_step};
 use crate::{
     decide::{
         ApplyOutcome, Desired,
         facts::{Progress, RolloutInputs, rollout_of},
+        rollout::passed,
+        verdict::good,
     },
     status::{
-        ConditionSet, DeliveryInputs, Findings, Independence, MAX_MESSAGE_BYTES, count, grounds,
+        ConditionSet, DeliveryInputs, Findings, Independence, count, grounds,
         health::{self, Troubles},
-        truncated, whole_seconds,
+        truncated,
     },
     store::{Family, HeadSnapshot, SourceSnapshot},
 };
@@ -113,24 +109,27 @@ impl Facts<'_> {
         changes.record(changed);
         let readers = Readers::of(self);
         let troubles = self.head().map(|head| Troubles::of(head, self.inputs));
-        let reading = Reading::of(self, &readers, troubles.as_ref(), pin.as_deref());
+        let reading = state::read(self, &readers, troubles.as_ref(), pin.as_deref());
         let (change, history) = changes.settle(&reading, pin.as_deref());
-        let (state, subject) = (reading.state, change.as_ref());
-        let (summary, outcome) = words(self, &reading, subject);
-        let account = Account {
-            summary: summary.to_owned(),
+        let subject = change.as_ref();
+        let terms = Terms::of(self.config, subject);
+        let builder = Builder {
+            config: self.config,
+            conditions: self.conditions,
+            previous: self.previous,
+            rollback: self.head().zip(self.rollback()),
+            reading: &reading,
+            now: self.inputs.now,
+        };
+        builder.finish(Account {
             serving: readers.serving(&reading),
-            cause: (reading.cause.as_deref()).map(|cause| truncated(cause, MAX_TEXT_BYTES)),
-            next: (reading.advice.as_ref()).map(|advice| advice.next_step(self.config, subject)),
-            judged: self.judged(subject).filter(|_| state == State::Stable),
+            next: (reading.advice.as_ref()).map(|advice| advice.next_step(&terms)),
+            judged: (self.judged(subject)).filter(|_| reading.state == State::Stable),
             progress: self.progress(),
-            retry_at: self.retry_at().filter(|_| state == State::TakenBack),
             desired: count(readers.len()),
             pods: readers.groups(&reading),
             notes: self.notes(&reading, &readers, &history),
-            actions: advice::actions(self, &reading),
-            observed_commands: Account::commands_in(self.config.annotations()),
-            change: change.clone(),
+            actions: actions(self, &reading),
             // Most configs are at rest, and the operator holds the status of each.
             history: if history == change.as_slice() {
                 Vec::new()
@@ -140,28 +139,12 @@ impl Facts<'_> {
             pin,
             users: users::count(self).map(Box::new),
             uses: uses::files(self, &reading, &readers),
-            ..Account::new(
-                state,
-                since(self.previous, (state, subject), self.inputs.now),
-            )
-        };
-        // A list of problems is longer than the cause of an account may be.
-        let cause =
-            (reading.cause.as_deref()).map(|cause| truncated(cause, MAX_MESSAGE_BYTES * 3 / 4));
-        let progress = account
-            .progress
-            .clone()
-            .filter(|_| reading.about == About::Tried);
-        let details: Vec<_> = [progress, cause].into_iter().flatten().collect();
-        let outcome = match (details.join("; "), &account.judged) {
-            (details, _) if !details.is_empty() => format!("{outcome}: {details}"),
-            (_, Some(judged)) => format!("{outcome}; {judged}"),
-            (_, None) => outcome,
-        };
-        Told {
-            message: with_next_step(outcome, account.next.as_deref()),
-            account,
-        }
+            ..builder.begin(subject)
+        })
+    }
+
+    fn command(&self, verb: &str) -> String {
+        Terms::of(self.config, None).command(verb)
     }
 
     fn head(&self) -> Option<&Head> {
@@ -237,15 +220,6 @@ impl Facts<'_> {
         }
     }
 
-    fn retry_at(&self) -> Option<Time> {
-        let due = self
-            .head()?
-            .rollout_state
-            .rejected(&self.rollback()?.hash)?
-            .retry_at?;
-        (due > self.inputs.now && self.config.spec.pin.is_none()).then(|| Time(whole_seconds(due)))
-    }
-
     fn judged(&self, change: Option<&WorkloadChange>) -> Option<String> {
         let is_return = change.is_some_and(|change| change.outcome == ChangeOutcome::Reverted);
         let (head, rollout) = (
@@ -283,12 +257,12 @@ impl Facts<'_> {
     ) -> Vec<String> {
         let spec = &self.config.spec;
         let is_lacking = |last: &&WorkloadChange| {
-            reading.about != About::Written
+            reading.about != About::Lacking
                 && !self.is_published()
                 && !self
                     .independence()
                     .is_some_and(Independence::lacks_only_values)
-                && changes::revision_of(last).is_none()
+                && revision_of(last).is_none()
         };
         let lacking = changes.first().filter(is_lacking).map(|last| {
             let problems = self.written.content.as_ref().err();
@@ -311,17 +285,13 @@ impl Facts<'_> {
         let all = [
             lacking,
             (spec.pin.is_some() && !is_about_pin).then(|| {
-                let unpin = advice::command(self.config, "unpin");
+                let unpin = self.command("unpin");
                 format!("a pin keeps later changes from the pods until {unpin}")
             }),
             (spec.suspend && reading.advice != Some(Advice::Unsuspend))
                 .then(|| "`spec.suspend` keeps later changes from the pods".to_owned()),
-            is_paused_at_rest.then(|| {
-                format!(
-                    "rollouts are paused until {}",
-                    advice::command(self.config, "resume")
-                )
-            }),
+            is_paused_at_rest
+                .then(|| format!("rollouts are paused until {}", self.command("resume"))),
             is_ungated.then(|| {
                 "the config has no health gate; with spec.selector, rollout.bakeTime and a \
                  podsReady gate, such a change is taken back by itself"
@@ -348,63 +318,30 @@ impl Facts<'_> {
     }
 }
 
-/// The note of a rollback's event, which comes before its account.
-#[must_use]
-pub fn taken_back(
-    config: &DistributedConfig,
-    head: &Head,
-    account: Option<&Account>,
-    rollback: &RolledBack,
-) -> String {
-    let mut all = account.into_iter().flat_map(Account::changes);
-    let change = all.find(|change| changes::revision_of(change) == Some(rollback.revision));
-    let next = Advice::after(head, rollback).next_step(config, change);
-    let outcome = format!(
-        "{} {}: {}",
-        subject(change),
-        was_taken_back(rollback),
-        rollback.reason
-    );
-    with_next_step(outcome, Some(&next))
-}
-
-/// The number tells the tries of one change apart.
-fn was_taken_back(rollback: &RolledBack) -> String {
-    format!("was taken back (revision {})", rollback.revision)
-}
-
-fn subject(change: Option<&WorkloadChange>) -> String {
-    change.map_or_else(|| "a change".to_owned(), WorkloadChange::subject)
-}
-
-/// The state in a few words, and as a clause.
-fn words(
-    facts: &Facts<'_>,
-    reading: &Reading,
-    change: Option<&WorkloadChange>,
-) -> (&'static str, String) {
-    let alone = |summary, clause: &str| (summary, clause.to_owned());
-    let about = |summary, predicate: &str| (summary, format!("{} {predicate}", subject(change)));
-    match (reading.state, reading.about) {
-        _ if facts.head().is_none() => alone("without files", "there are no files yet"),
-        (State::Stable, _) => alone("up to date", "the files are up to date"),
-        (State::TakenBack, About::Rejected) if let Some(rollback) = facts.rollback() => {
-            about("change taken back", &was_taken_back(rollback))
-        }
-        (State::TakenBack, _) => about("change taken back", "was taken back"),
-        (State::Held, About::Published) => about("change held", "is not delivered"),
-        (State::Held, _) => about("change held", "is held back from the pods"),
-        (State::Failing, About::Pods) => alone("failing", "pods are failing"),
-        (State::Failing, About::Rejected) => {
-            about("failing", "was taken back, but pods still fail")
-        }
-        (State::Failing, _) if change.is_none() => {
-            alone("failing", "the files do not work in all pods")
-        }
-        (State::Failing, _) => about("failing", "does not work in all pods"),
-        (State::Trying, About::Tried) => about("trying a change", "is being tried"),
-        (_, About::Tried) => about("rollout paused", "waits for a person"),
-        (_, About::Written) => about("change waiting", "is waiting"),
-        _ => alone("reaching the pods", "the files have yet to reach all pods"),
+/// The commands that have an effect on what the state is about.
+fn actions(facts: &Facts<'_>, reading: &Reading) -> Vec<WorkloadAction> {
+    let spec = &facts.config.spec;
+    if spec.pin.is_some() {
+        return vec![WorkloadAction::Unpin];
     }
+    let Some(head) = facts.head().filter(|_| !spec.suspend) else {
+        return Vec::new();
+    };
+    let is_tried = facts.snapshot.is_active();
+    let is_undone = facts
+        .independence()
+        .is_some_and(Independence::has_rejected_edit);
+    let can_retry =
+        reading.about == About::Rejected || reading.advice == Some(Advice::CorrectOrRetry);
+    let can_undo = matches!(reading.about, About::Current | About::Pods)
+        && good::before_last_change(head, &facts.snapshot.log).is_some();
+    fitting(&[
+        (WorkloadAction::Allow, facts.findings.denied.is_some()),
+        (WorkloadAction::Retry, can_retry),
+        (
+            WorkloadAction::Promote,
+            is_tried || facts.is_awaited && passed::is_open(head),
+        ),
+        (WorkloadAction::Undo, (is_tried && !is_undone) || can_undo),
+    ])
 }

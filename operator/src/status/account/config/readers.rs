@@ -2,10 +2,7 @@
 
 use quorate_crds::{PodGroup, PodVersion, Refuser, ReplicaState, Witness, WorkloadState as State};
 
-use super::{
-    Facts,
-    reading::{About, Reading},
-};
+use super::{About, Facts, Reading};
 use crate::{
     decide::facts::{RolloutInputs, words::name_list},
     status::account::pods::{describe, grouped},
@@ -139,10 +136,10 @@ impl<'a> Readers<'a> {
     fn subject(&self, reading: &Reading) -> Option<&String> {
         let facts = self.facts;
         match (reading.about, facts.snapshot.active_rollout()) {
-            (About::Written, _) => facts.written.hash(),
+            (About::Lacking, _) => facts.written.hash(),
             (About::Rejected, _) => Some(&facts.rollback()?.hash),
             (About::Tried, Some(active)) => Some(&active.proposal.hash),
-            (About::Tried | About::Published | About::Pods, _) => self.published(),
+            (About::Tried | About::Current | About::Pods, _) => self.published(),
         }
     }
 
@@ -186,11 +183,11 @@ impl<'a> Readers<'a> {
                 return "no pod reports that it reads this config".to_owned();
             }
             (About::Rejected, _) => (self.published(), "the last good files"),
-            (About::Written, _) => (self.published(), "the earlier files"),
-            (About::Tried, _) | (About::Published, State::Failing) => {
+            (About::Lacking, _) => (self.published(), "the earlier files"),
+            (About::Tried, _) | (About::Current, State::Failing) => {
                 (self.subject(reading), "the new files")
             }
-            (About::Published | About::Pods, _) => (self.published(), "the current files"),
+            (About::Current | About::Pods, _) => (self.published(), "the current files"),
         };
         let having = self.all.iter().filter(|reader| reader.hash == hash).count();
         let amount = match (having, self.len()) {

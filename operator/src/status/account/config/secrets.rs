@@ -3,7 +3,7 @@
 use quorate_crds::WorkloadChange;
 use quorate_resolve::{SourceKind, inputs::Input};
 
-use super::{Facts, reading::Reading};
+use super::{Facts, Reading};
 use crate::decide::facts::words::name_list;
 
 /// The note about them, with the field that would let them pass. `last` is what the sources have.

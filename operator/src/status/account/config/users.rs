@@ -165,7 +165,7 @@ pub(super) fn trial(facts: &Facts<'_>) -> Option<String> {
             "users with waitForRollout get revision {} when the pods of this config have been \
              well with it for the bake time; {} skips that",
             head.revision,
-            super::advice::command(facts.config, "promote --force")
+            facts.command("promote --force")
         )
     })
 }

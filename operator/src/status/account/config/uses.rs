@@ -3,11 +3,7 @@
 use quorate_crds::{Layer, UsedFile, UserState, WorkloadState as State};
 use quorate_resolve::shared::SharedRef;
 
-use super::{
-    Facts,
-    readers::Readers,
-    reading::{About, Reading},
-};
+use super::{About, Facts, Reading, readers::Readers};
 use crate::{
     decide::{
         facts::{shared_digest, words::name_list},
@@ -84,7 +80,7 @@ pub(super) fn files(facts: &Facts<'_>, reading: &Reading, readers: &Readers<'_>)
         let has_it = digest.is_some() && digest == present;
         let fails_with_it = is_published
             && is_failing
-            && (reading.about == About::Published || facts.head().is_some_and(passed::is_open))
+            && (reading.about == About::Current || facts.head().is_some_and(passed::is_open))
             && (!has_it || since == revision);
         let is_stopped = spec.pin.is_some() || spec.suspend;
         let is_refused = !is_published

@@ -5,10 +5,10 @@ use std::{env, fs, path::Path};
 use quorate_crds::{
     RestartState, WorkloadAction as Action, WorkloadState as State, names::STAMP_ASIDE,
 };
-use quorate_resolve::{Problem, ProblemKind, Problems, change::way_past_denial};
+use quorate_resolve::{Problem, ProblemKind, Problems};
 
 use super::{
-    super::{Told, add_readers, without_verdict},
+    super::{Told, without_verdict, workload::add_readers},
     story::{CRASHING, OLD, Story, source, time, worker},
 };
 use crate::{
@@ -37,12 +37,9 @@ fn image() -> Story {
 
 fn emptied() -> Story {
     let mut story = Story::at_rest().holding("configmap/web", Some(Hold::Unfit));
-    let way_past = way_past_denial(&story.config());
-    let reason = format!("configmap/web has become empty, which looks like an accident{way_past}");
-    story.problems = Some(Problems(vec![Problem::new(
-        ProblemKind::TransitionDenied,
-        reason,
-    )]));
+    let reason = "configmap/web has become empty, which looks like an accident";
+    let problem = Problem::new(ProblemKind::TransitionDenied, reason).advising("allow it");
+    story.problems = Some(Problems(vec![problem]));
     story.findings.denied = Some("a..b".into());
     story.run()
 }
@@ -134,14 +131,15 @@ fn each_state_offers_the_commands_that_have_an_effect() {
 
 #[test]
 fn a_message_has_at_most_two_sentences_in_the_owners_words() {
-    for (name, Told { message, .. }, ..) in states() {
+    for (name, Told { conditions, .. }, ..) in states() {
+        let message = conditions.message;
         assert!(message.matches(". ").count() < 2, "{name}: {message}");
         for word in ["published", "candidate", "applied", "revision", "sha256"] {
             assert!(!message.contains(word), "{name}: {message}");
         }
     }
     assert_eq!(
-        Story::halted().told.unwrap().message,
+        Story::halted().told.unwrap().conditions.message,
         "the release of variable MODE is halted, and the old pods keep serving: web-3 crashed \
          (container app, exit code 1). Correct the release, or stop any running upgrade and run \
          `helm rollback web 1 -n shop`."
@@ -270,7 +268,7 @@ fn a_failure_beside_the_only_pod_names_recreate() {
             let state = &mut story.shop.workload.state;
             (state.succession, state.desired) = (succession, pods);
         });
-        let message = story.run().told.unwrap().message;
+        let message = story.run().told.unwrap().conditions.message;
         assert_eq!(
             message.contains("set the strategy Recreate"),
             is_named,

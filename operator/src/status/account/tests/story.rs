@@ -7,7 +7,7 @@ use quorate_crds::{
 use quorate_resolve::{Problems, workload::Source};
 use serde_json::{from_value, json};
 
-use super::super::{Facts, Told};
+use super::super::{Told, workload::Facts};
 use crate::{
     decide::{
         Action, ApplyOutcome, BlockReason,

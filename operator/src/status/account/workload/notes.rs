@@ -5,13 +5,15 @@ use std::collections::BTreeSet;
 
 use quorate_crds::{Account, ChangeOutcome, ChangedSource, WorkloadChange, WorkloadState};
 
-use super::{
-    Facts, MAX_TEXT_BYTES, plain_pods, pods,
-    reading::{self, About, Reading},
-};
+use super::{Facts, plain_pods, pods, state};
 use crate::{
     decide::facts::{PinnedPod, words::name_list},
-    status::{LackingSource, sources::differing_secrets, truncated},
+    status::{
+        LackingSource,
+        account::{About, MAX_TEXT_BYTES, Reading},
+        sources::differing_secrets,
+        truncated,
+    },
 };
 
 /// The most notes of an account, besides those on other readers.
@@ -33,7 +35,7 @@ pub(super) fn of(
         let (source, reason) = (lacking.as_changed(), reason.unwrap_or_default());
         format!("the pods lack the change of {source}{reason}")
     });
-    let problems = reading::problems(facts).filter(|_| reading.about != About::Lacking);
+    let problems = state::problems(facts).filter(|_| reading.about != About::Lacking);
     let outdated = facts.findings.outdated_by.keys().map(|source| {
         format!(
             "pods are older than the last change of {source}, which is live and restarts nothing"
@@ -55,7 +57,7 @@ pub(super) fn of(
         (reading.state == WorkloadState::Halted && facts.inputs.wants_no_pods()).then(|| {
             "scaling up starts only the failed version, so roll the release back first".into()
         }),
-        problems.map(|problems| reading::describe(facts, problems)),
+        problems.map(|problems| problems.without_advice().to_string()),
         waiting.map(|(pod, waits)| format!("{} cannot start: {}", pod.name, waits.reason)),
         plain_pods::note_on_strays(facts).or_else(|| without_copies(facts)),
         differing_secrets(facts.findings).filter(|_| !reading.state.needs_person()),

@@ -3,16 +3,16 @@
 
 use quorate_crds::WorkloadState as State;
 
-use super::{
-    Facts,
-    reading::{About, Advice, Detail, Reading},
-};
-use crate::decide::{
-    delivery::{
-        first_copies::{Delay, changed_sources},
-        strays::Strays,
+use super::Facts;
+use crate::{
+    decide::{
+        delivery::{
+            first_copies::{Delay, changed_sources},
+            strays::Strays,
+        },
+        facts::{proofs, words::name_list},
     },
-    facts::{proofs, words::name_list},
+    status::account::{About, Advice, Detail, Reading},
 };
 
 /// The state of a workload at rest that has yet to get its first copies.
@@ -55,22 +55,16 @@ pub(super) fn awaiting_copies(facts: &Facts<'_>) -> Option<Reading> {
     } else {
         Advice::BeginNow
     };
-    Some(Reading {
-        detail: Some(Detail::AwaitsCopies),
-        ..Reading::new(state, About::Pods)
-            .because(cause)
-            .advising(advice)
-    })
+    Some(Reading::new(state, About::Pods, &cause, advice).with(Detail::AwaitsCopies))
 }
 
 /// The state of a workload whose sources are in order again, while pods still run what they had.
 pub(super) fn with_outdated_pods(facts: &Facts<'_>) -> Option<Reading> {
     let strays = Strays::of(facts.head, facts.inputs);
-    strays.run_other_content().then(|| Reading {
-        detail: Some(Detail::HasStrays),
-        advice: strays.need_a_person().then_some(Advice::DeleteStrays),
-        ..Reading::new(State::Waiting, About::Pods)
-            .because("they started without copies, before the sources were last written")
+    let cause = "they started without copies, before the sources were last written";
+    strays.run_other_content().then(|| {
+        let advice = strays.need_a_person().then_some(Advice::DeleteStrays);
+        Reading::new(State::Waiting, About::Pods, cause, advice).with(Detail::HasStrays)
     })
 }
 

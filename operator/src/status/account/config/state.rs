@@ -1,127 +1,86 @@
 //! Reads the state of a config, and its cause, from the decision of a run.
 
 use quorate_crds::{PinEffect, RestartState, WorkloadState as State, head::Head};
-use quorate_resolve::change::way_past_denial;
+use quorate_resolve::Problems;
 
-use super::{Facts, advice::Advice, readers::Readers};
+use super::{About, Advice, Detail, Facts, Reading, readers::Readers};
 use crate::{
     Reason,
     decide::{ApplyOutcome, BlockReason, facts::Stay, verdict::good},
     status::health::Troubles,
 };
 
-/// What a state is about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum About {
-    /// What the sources have, and the pods lack.
-    Written,
-    /// The change in a canary step, a vote or its bake time.
-    Tried,
-    /// The change that was taken back.
-    Rejected,
-    /// The change that all pods are meant to have.
-    Published,
-    /// The pods, whatever their files.
-    Pods,
-}
-
-/// The state of a config, before it is put into words.
-#[derive(Clone, Debug)]
-pub(super) struct Reading {
-    pub state: State,
-    pub about: About,
-    pub cause: Option<String>,
-    pub advice: Option<Advice>,
-}
-
-impl Reading {
-    fn new(state: State, about: About, cause: &str, advice: impl Into<Option<Advice>>) -> Self {
-        Self {
-            state,
-            about,
-            cause: (!cause.is_empty()).then(|| cause.to_owned()),
-            advice: advice.into(),
-        }
-    }
-
-    pub fn of(
-        facts: &Facts<'_>,
-        readers: &Readers<'_>,
-        troubles: Option<&Troubles>,
-        pin: Option<&PinEffect>,
-    ) -> Self {
-        let (conditions, cause) = (facts.conditions, &facts.conditions.message);
-        let Some((head, troubles)) = facts.head().zip(troubles) else {
-            return undelivered(facts);
-        };
-        let pods = Pods {
-            facts,
-            head,
-            readers,
-            troubles,
-        };
-        let failing = |about, advice| Self::new(State::Failing, about, cause, advice);
-        match conditions.reason {
-            Reason::RolledBack => pods.after_rollback(),
-            Reason::RestartFailed => failing(About::Rejected, Advice::DeleteLeftovers),
-            Reason::Rejected => failing(About::Published, Advice::Correct),
-            Reason::PodsUnready => failing(About::Pods, Advice::GrantAccess),
-            Reason::PodsFailing => match facts.outcome {
-                ApplyOutcome::Blocked(BlockReason::Kept(kept)) => {
-                    let advice = match kept.stay {
-                        Stay::Quorum => Advice::MindQuorum,
-                        Stay::OldContentFails => Advice::FindOutage,
-                        _ => Advice::DecideOnUndo,
-                    };
-                    failing(About::Published, advice)
-                }
-                _ => pods
-                    .unwell()
-                    .unwrap_or_else(|| failing(About::Pods, pods.inspection())),
-            },
-            Reason::RolloutPaused => Self::new(State::Waiting, About::Tried, "", Advice::Resume),
-            Reason::RolloutStarved => {
-                Self::new(State::Trying, About::Tried, cause, Advice::LetRolloutsEnd)
-            }
-            Reason::RolloutProgressing if facts.snapshot.is_active() => {
-                let advice = match facts.progress {
-                    Some(progress) if progress.is_held => Some(pods.inspection()),
-                    Some(progress) if progress.total == 0 && !facts.is_baking() => {
-                        Some(Advice::StartPods)
-                    }
-                    _ => None,
+/// Decides the state.
+pub(super) fn read(
+    facts: &Facts<'_>,
+    readers: &Readers<'_>,
+    troubles: Option<&Troubles>,
+    pin: Option<&PinEffect>,
+) -> Reading {
+    let (conditions, cause) = (facts.conditions, &facts.conditions.message);
+    let Some((head, troubles)) = facts.head().zip(troubles) else {
+        return undelivered(facts).with(Detail::NoFiles);
+    };
+    let pods = Pods {
+        facts,
+        head,
+        readers,
+        troubles,
+    };
+    let failing = |about, advice| Reading::new(State::Failing, about, cause, advice);
+    match conditions.reason {
+        Reason::RolledBack => pods.after_rollback(),
+        Reason::RestartFailed => failing(About::Rejected, Advice::DeleteLeftovers),
+        Reason::Rejected => failing(About::Current, Advice::Correct),
+        Reason::PodsUnready => failing(About::Pods, Advice::GrantAccess),
+        Reason::PodsFailing => match facts.outcome {
+            ApplyOutcome::Blocked(BlockReason::Kept(kept)) => {
+                let advice = match kept.stay {
+                    Stay::Quorum => Advice::MindQuorum,
+                    Stay::OldContentFails => Advice::FindOutage,
+                    _ => Advice::DecideOnUndo,
                 };
-                Self::new(State::Trying, About::Tried, "", advice)
+                failing(About::Current, advice)
             }
-            Reason::Published | Reason::Pinned | Reason::Suspended => {
-                match (withheld(facts, pin), pods.unwell()) {
-                    (Some(withheld), _) if !pods.fail_with_change() => pods.add_to(withheld),
-                    (_, Some(unwell)) => unwell,
-                    _ => pods.still_down().unwrap_or_else(|| pods.delivery()),
-                }
-            }
-            // A correction that is held must not hide the change that has broken the pods.
-            _ => match pods.unwell().filter(|_| pods.fail_with_change()) {
-                Some(unwell) => unwell.and(cause),
-                None => undelivered(facts),
-            },
+            _ => pods
+                .unwell()
+                .unwrap_or_else(|| failing(About::Pods, pods.inspection())),
+        },
+        Reason::RolloutPaused => Reading::new(State::Waiting, About::Tried, "", Advice::Resume),
+        Reason::RolloutStarved => {
+            Reading::new(State::Trying, About::Tried, cause, Advice::LetRolloutsEnd)
         }
-    }
-
-    fn and(mut self, clause: &str) -> Self {
-        let clauses: Vec<_> = self.cause.as_deref().into_iter().chain([clause]).collect();
-        self.cause = Some(clauses.join("; "));
-        self
+        Reason::RolloutProgressing if facts.snapshot.is_active() => {
+            let advice = match facts.progress {
+                Some(progress) if progress.is_held => Some(pods.inspection()),
+                Some(progress) if progress.total == 0 && !facts.is_baking() => {
+                    Some(Advice::StartPods)
+                }
+                _ => None,
+            };
+            Reading::new(State::Trying, About::Tried, "", advice)
+        }
+        Reason::Published | Reason::Pinned | Reason::Suspended => {
+            match (withheld(facts, pin), pods.unwell()) {
+                (Some(withheld), _) if !pods.fail_with_change() => pods.add_to(withheld),
+                (_, Some(unwell)) => unwell,
+                _ => pods.still_down().unwrap_or_else(|| pods.delivery()),
+            }
+        }
+        // A correction that is held must not hide the change that has broken the pods.
+        _ => match pods.unwell().filter(|_| pods.fail_with_change()) {
+            Some(unwell) => unwell.and(cause.clone()),
+            None => undelivered(facts),
+        },
     }
 }
 
 /// What was written cannot become the files of any pod.
 fn undelivered(facts: &Facts<'_>) -> Reading {
     let (conditions, findings) = (facts.conditions, facts.findings);
-    // The next step has that advice.
-    let cause = conditions
-        .message
-        .replace(&way_past_denial(facts.config), "");
+    // The next step has the advice of the problems.
+    let problems = conditions.problems.as_ref().map(Problems::without_advice);
+    let cause = problems.map_or_else(|| conditions.message.clone(), |all| all.to_string());
     let passes_by_itself = findings.awaits_other_config || findings.recheck_after.is_some();
     let advice = match conditions.reason {
         Reason::Invalid(_) if findings.denied.is_some() => Advice::Allow,
@@ -132,9 +91,9 @@ fn undelivered(facts: &Facts<'_>) -> Reading {
         Reason::PinnedRevisionGone => Advice::Unpin,
         Reason::RolloutInvalid => Advice::CorrectRollout,
         _ if conditions.stalled => Advice::FreeName,
-        _ => return Reading::new(State::Waiting, About::Written, &cause, None),
+        _ => return Reading::new(State::Waiting, About::Lacking, &cause, None),
     };
-    Reading::new(State::Held, About::Written, &cause, advice)
+    Reading::new(State::Held, About::Lacking, &cause, advice)
 }
 
 /// A person keeps what was written from the pods.
@@ -153,11 +112,11 @@ fn withheld(facts: &Facts<'_>, pin: Option<&PinEffect>) -> Option<Reading> {
     let cause = format!("a user has pinned the config to revision {revision}");
     Some(if *holds_change {
         let cause = format!("{cause}, and this change was written after that");
-        Reading::new(State::Held, About::Written, &cause, Advice::Unpin)
+        Reading::new(State::Held, About::Lacking, &cause, Advice::Unpin)
     } else {
         Reading::new(
             State::TakenBack,
-            About::Written,
+            About::Lacking,
             &cause,
             Advice::CorrectAndUnpin,
         )
@@ -188,7 +147,7 @@ impl Pods<'_> {
     /// Adds the pods' troubles to a state that is about something else.
     fn add_to(&self, reading: Reading) -> Reading {
         match self.troubles.gravest() {
-            Some((_, how)) => reading.and(&how),
+            Some((_, how)) => reading.and(how),
             None => reading,
         }
     }
@@ -207,13 +166,11 @@ impl Pods<'_> {
         let (reason, how) = self.troubles.gravest()?;
         let has_way_back = good::before_last_change(self.head, &self.facts.snapshot.log).is_some();
         let (about, advice) = match reason {
-            Reason::FellBack => (About::Published, Advice::CorrectOrRetry),
-            Reason::ReloadFailing => (About::Published, Advice::MendHook),
-            Reason::RestartNeeded if self.troubles.has_started => {
-                (About::Published, Advice::Restart)
-            }
-            Reason::RestartNeeded => (About::Published, Advice::RestartOne),
-            _ if self.fail_with_change() && has_way_back => (About::Published, Advice::Undo),
+            Reason::FellBack => (About::Current, Advice::CorrectOrRetry),
+            Reason::ReloadFailing => (About::Current, Advice::MendHook),
+            Reason::RestartNeeded if self.troubles.has_started => (About::Current, Advice::Restart),
+            Reason::RestartNeeded => (About::Current, Advice::RestartOne),
+            _ if self.fail_with_change() && has_way_back => (About::Current, Advice::Undo),
             _ => (About::Pods, self.inspection()),
         };
         Some(Reading::new(State::Failing, about, &how, advice))
@@ -278,6 +235,6 @@ impl Pods<'_> {
                 has_older_pins.then_some(Advice::RaisePins),
             ),
         };
-        Reading::new(state, About::Published, &cause, advice)
+        Reading::new(state, About::Current, &cause, advice)
     }
 }

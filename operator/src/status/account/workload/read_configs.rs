@@ -5,8 +5,13 @@ use std::sync::Arc;
 
 use quorate_crds::{Account, DistributedConfig, ReadConfig, WorkloadState};
 
-use super::MAX_TEXT_BYTES;
-use crate::{decide::rollout_of, status::truncated};
+use crate::{
+    decide::rollout_of,
+    status::{
+        account::{Advice, MAX_TEXT_BYTES, Reading},
+        truncated,
+    },
+};
 
 /// A config that a workload's pod template names.
 pub struct Neighbour {
@@ -62,7 +67,7 @@ pub fn news_for_readers(config: &DistributedConfig) -> String {
 }
 
 /// Gives failing pods the next step of a config whose change they fail with.
-pub(super) fn suspect(account: &mut Account, configs: &[Neighbour]) {
+pub(super) fn suspect(reading: Reading, configs: &[Neighbour]) -> Reading {
     let failing = configs.iter().find_map(|config| {
         let own = config
             .account()
@@ -73,14 +78,9 @@ pub(super) fn suspect(account: &mut Account, configs: &[Neighbour]) {
             .filter(|change| change.outcome.is_failure())?;
         Some((&config.name, change.subject(), own.next.clone()?))
     });
-    if let Some((name, change, next)) = failing {
-        let suspicion = format!("that began with {change} of config {name}");
-        let causes: Vec<_> = account
-            .cause
-            .take()
-            .into_iter()
-            .chain([suspicion])
-            .collect();
-        (account.cause, account.next) = (Some(causes.join("; ")), Some(next));
-    }
+    let Some((name, change, next)) = failing else {
+        return reading;
+    };
+    let suspicion = format!("that began with {change} of config {name}");
+    reading.and(suspicion).advising(Advice::Follow(next))
 }

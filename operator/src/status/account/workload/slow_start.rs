@@ -3,13 +3,13 @@
 
 use quorate_crds::WorkloadState as State;
 
-use super::{
-    Facts,
-    reading::{Advice, Reading},
-};
-use crate::decide::{
-    facts::{PinnedPod, rollout_of},
-    pods::{Stage, stage::running_for, starts},
+use super::Facts;
+use crate::{
+    decide::{
+        facts::{PinnedPod, rollout_of},
+        pods::{Stage, stage::running_for, starts},
+    },
+    status::account::{Advice, Reading},
 };
 
 /// Adds such a pod to the cause and the next step, unless another trouble explains it.
@@ -28,15 +28,11 @@ pub(super) fn explain(facts: &Facts<'_>, reading: Reading) -> Reading {
     let patience = format!("and gets {deadline} because it may be recovering its data");
     if is_tried && !starts.are_surplus {
         let cause = format!("{name} is starting much more slowly than usual, {patience}");
-        reading
-            .and(Some(cause))
-            .advising(Advice::JudgeSlowStart(name))
+        reading.and(cause).advising(Advice::JudgeSlowStart(name))
     } else if blocks_its_successor(facts, slow) {
         let cause =
             format!("{name} is still starting on a version that has been replaced, {patience}");
-        reading
-            .and(Some(cause))
-            .advising(Advice::EndSlowStart(name))
+        reading.and(cause).advising(Advice::EndSlowStart(name))
     } else {
         reading
     }
