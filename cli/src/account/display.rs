@@ -7,15 +7,18 @@ use jiff::Timestamp;
 use quorate_crds::{Account, CandidateStatus, DistributedConfig, WorkloadState};
 use tokio::time::Instant;
 
-use super::{evidence::Evidence, freshness, screen::Screen, sentence};
+use super::{
+    evidence::Evidence,
+    freshness,
+    screen::Screen,
+    sentence,
+    view::{StatusView, describe_rollout},
+};
 use crate::{
     cluster::Cluster,
-    commands::{
-        status::{StatusView, describe_rollout},
-        watch::Goal,
-    },
     exit::{Exit, Result},
     format::printable,
+    goal::Goal,
     observed::Awaited,
     printer::{Printer, note, write_stdout},
 };

@@ -15,8 +15,9 @@ use serde_json::Value;
 use super::{Subject, pod_log, written};
 use crate::{
     cluster::{Cluster, call},
-    commands::{diff::FileDiff, rejected::RejectedChange},
+    difference::FileDiff,
     protection,
+    rejected::RejectedChange,
 };
 
 /// The details of the change that is shown.

@@ -1,22 +1,23 @@
 //! Prints the operator's account of a config or a protected workload, and decides nothing about it.
 //!
 //! [`screen`] is the text of `status`, which [`display`] keeps current for `watch`. [`tables`] has
-//! the lists, and [`commands`] says what a command does to a workload. [`evidence`] reads what the
-//! account must not store, and [`freshness`] finds out whether the account is still true.
+//! the lists, [`view`] what scripts get, and [`commands`] says what a command does to a workload.
+//! [`evidence`] reads what the account must not store, and [`freshness`] finds out whether the
+//! account is still true.
 
 pub mod commands;
 pub mod display;
 pub mod evidence;
 pub mod freshness;
 pub mod layout;
-mod pod_log;
+pub mod pod_log;
 mod quotes;
 pub mod screen;
-pub mod status;
 pub mod tables;
 #[cfg(test)]
 mod tests;
 mod trial;
+pub mod view;
 pub mod written;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -26,8 +27,8 @@ use quorate_crds::{
     WorkloadState,
 };
 
+use self::view::StatusView;
 use crate::{
-    commands::status::StatusView,
     format::Tone,
     outcome::{ConfigOutcome, condition_is_true},
     protection::argument,

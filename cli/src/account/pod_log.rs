@@ -17,8 +17,8 @@ use quorate_resolve::{
 use super::Subject;
 use crate::{
     cluster::{Cluster, call},
-    commands::rejected::RejectedChange,
     exit::Result,
+    rejected::RejectedChange,
     revision_store, sources,
 };
 

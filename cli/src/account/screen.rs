@@ -13,14 +13,12 @@ use super::{
     layout::{COLUMNS, Keep, Line, Part, QUOTE_COLUMNS, cut_pair, fit, wrap},
     pod_log::COMPANION,
     quotes, sentence, trial,
+    view::{KSTATUS, StatusView},
 };
 use crate::{
-    commands::{
-        diff::{FileDiff, files_text},
-        status::{KSTATUS, StatusView},
-        watch::Goal,
-    },
+    difference::{FileDiff, files_text},
     format::{Cell, Style, Tone, age, table},
+    goal::Goal,
     outcome::ConfigOutcome,
     pause::PauseState,
 };

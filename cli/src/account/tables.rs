@@ -8,11 +8,9 @@ use quorate_crds::{ChangeOutcome, WorkloadChange, WorkloadState};
 use super::{
     Subject,
     layout::{COLUMNS, wrap},
+    view::StatusView,
 };
-use crate::{
-    commands::status::StatusView,
-    format::{Cell, Style, Tone, age, table},
-};
+use crate::format::{Cell, Style, Tone, age, table};
 
 /// Lists workloads, or else configs. Those that need a person come first.
 pub fn subjects(

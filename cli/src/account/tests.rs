@@ -12,10 +12,8 @@ use serde_json::{from_value, json};
 
 use super::{Subject, commands::check_undo, display, evidence::Evidence, screen::Screen, tables};
 use crate::{
-    commands::{
-        diff::{FileChange, FileDiff},
-        status::StatusView,
-    },
+    account::view::StatusView,
+    difference::{FileChange, FileDiff},
     exit::Exit,
     format::Style,
     pending,

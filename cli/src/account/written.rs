@@ -6,7 +6,7 @@ use quorate_resolve::difference::unvalidated;
 
 use crate::{
     cluster::Cluster,
-    commands::diff::{FileChange, FileDiff, compare_files},
+    difference::{FileChange, FileDiff, compare_files},
     exit::{CliError, Result},
     protection::{self, Inventory},
     resolver::resolve,

@@ -4,12 +4,13 @@ use quorate_crds::{DistributedConfig, WorkloadAction, names};
 
 use super::{
     rollout_control::{describe_config, report},
-    watch::{ConfigTarget, Goal},
+    watch::ConfigTarget,
 };
 use crate::{
     account::commands,
     exit::{CliError, Result},
     format::short_hash,
+    goal::Goal,
     intent::Intent,
     options::FollowArgs,
     patch::set_annotation,

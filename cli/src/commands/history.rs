@@ -6,9 +6,9 @@ use quorate_crds::{Account, DistributedConfig, RolledBack, WorkloadChange};
 use serde::Serialize;
 
 use crate::{
-    account::{screen::has_earlier_changes, tables},
+    account::{screen::has_earlier_changes, tables, view::describe_rollout},
     cluster::Cluster,
-    commands::status::{describe_rollback, describe_rollout, head_annotations},
+    commands::status::{describe_rollback, head_annotations},
     exit::{Exit, Result},
     format::{Cell, Style, Tone, age, printable, short_hash, table},
     printer::Printer,

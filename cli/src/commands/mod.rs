@@ -21,7 +21,6 @@ pub mod preview;
 pub mod protect;
 pub mod queue;
 pub mod recovery;
-pub mod rejected;
 pub mod render;
 mod restored;
 pub mod rollback;

@@ -7,12 +7,10 @@ use kube::ResourceExt;
 use quorate_crds::{CandidateStatus, DistributedConfig, Phase, Strategy, WorkloadAction, names};
 
 use crate::{
-    account::{self, Subject},
-    commands::{
-        status::describe_rollout,
-        watch::{self, ConfigTarget},
-    },
+    account::{self, Subject, view::describe_rollout},
+    commands::watch::{self, ConfigTarget},
     exit::{CliError, Exit, Result},
+    goal::{Goal, baking_revision},
     intent::{AppliedChange, Intent},
     options::{FollowArgs, PromoteArgs},
     patch::{PatchPlan, set_annotation},
@@ -87,15 +85,15 @@ async fn control_candidate(
     let intent = control_intent(&cluster.config(name).await?, action)?;
     let (_, change) = intent.apply(cluster, name).await?;
     let goal = match (action, change.revision) {
-        (ControlAction::Abort, Some(revision)) => watch::Goal::Aborted { revision },
-        _ => watch::Goal::Finished,
+        (ControlAction::Abort, Some(revision)) => Goal::Aborted { revision },
+        _ => Goal::Finished,
     };
     report(target, change, goal, follow).await
 }
 
 /// Acts on the rollout that the user has seen.
 pub(super) fn control_intent(seen: &DistributedConfig, action: ControlAction) -> Result<Intent> {
-    if let Some(revision) = seen.status.as_ref().and_then(watch::baking_revision) {
+    if let Some(revision) = seen.status.as_ref().and_then(baking_revision) {
         return bake_intent(seen, action, revision);
     }
     // Other configs may wait for a revision that no pod has tried in its bake time.
@@ -237,11 +235,11 @@ pub async fn retry(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
         .apply(cluster, name)
         .await?;
     let goal = match rolled_back(&config, &head) {
-        Ok(rolled_back) => watch::Goal::Retried {
+        Ok(rolled_back) => Goal::Retried {
             rolled_back,
             published: patched.status.and_then(|status| status.revision),
         },
-        Err(_) => watch::Goal::Finished,
+        Err(_) => Goal::Finished,
     };
     report(target, change, goal, follow).await
 }
@@ -396,7 +394,7 @@ pub async fn resume(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
     let (_, change) = resume_intent(&seen)
         .apply(target.cluster, target.name)
         .await?;
-    report(target, change, watch::Goal::Finished, follow).await
+    report(target, change, Goal::Finished, follow).await
 }
 
 pub(super) fn resume_intent(seen: &DistributedConfig) -> Intent {
@@ -434,7 +432,7 @@ pub(super) fn resume_intent(seen: &DistributedConfig) -> Intent {
 pub async fn report(
     target: ConfigTarget<'_>,
     change: AppliedChange,
-    goal: watch::Goal,
+    goal: Goal,
     follow: FollowArgs,
 ) -> Result {
     if !follow.wait || target.printer.dry_run {

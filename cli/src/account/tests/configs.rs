@@ -6,8 +6,8 @@ use serde_json::Value;
 use super::*;
 use crate::{
     account::{display::line, pod_log::COMPANION},
-    commands::watch::Goal,
     format::Tone,
+    goal::Goal,
     outcome::ConfigOutcome,
 };
 

@@ -23,7 +23,7 @@ use self::{
 };
 use crate::{
     cluster::{Cluster, call},
-    commands::diff::{colorize, unified},
+    difference::{colorize, unified},
     exit::{CliError, Exit, Result},
     installation,
     manifest::pods,

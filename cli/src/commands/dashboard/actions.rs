@@ -13,14 +13,15 @@ use crate::{
     commands::{
         allow::allow_intent,
         check::rights::is_allowed,
-        diff::{self, FileChange, FileDiff},
+        diff,
         rollback::{pin_intent, undo_intent, unpin_intent},
         rollout_control::{
             ControlAction, control_intent, pause_intent, resume_intent, second_try_intent,
         },
-        watch::baking_revision,
     },
+    difference::{FileChange, FileDiff},
     exit::{CliError, Result},
+    goal::baking_revision,
     intent::Intent,
     options::Side,
     patch::{PatchPlan, patch_config},

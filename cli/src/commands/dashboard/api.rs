@@ -19,8 +19,9 @@ use super::{actions, config::ConfigPage, lists, live};
 use crate::{
     account::evidence::Evidence,
     cluster::{Cluster, call},
-    commands::{diff, explain, rejected::RejectedChange},
+    commands::{diff, explain},
     exit::{CliError, Exit, Result},
+    rejected::RejectedChange,
     revision_store::head_annotations,
 };
 

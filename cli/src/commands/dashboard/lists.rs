@@ -10,7 +10,7 @@ use quorate_crds::{DistributedConfig, DistributedCounter, DistributedQueue, name
 use serde_json::{Value, json};
 
 use super::{live::Page, mirror::Mirror};
-use crate::commands::{lock::show::LockView, status::StatusView};
+use crate::{account::view::StatusView, commands::lock::show::LockView};
 
 struct ListPage<V> {
     mirror: Mirror<V>,

@@ -24,9 +24,10 @@ use self::pods::Stage;
 use crate::{
     cluster::{Cluster, list_readable},
     commands::{
-        diff::{FileDiff, compare_files, files_text, read_revision},
+        diff::read_revision,
         lint::{self, diagnostics_text},
     },
+    difference::{FileDiff, compare_files, files_text},
     exit::{CliError, Exit, Result},
     format::{Style, Tone, printable},
     manifest::{files, objects::Manifests},

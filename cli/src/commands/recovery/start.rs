@@ -16,11 +16,9 @@ use serde_json::json;
 
 use crate::{
     cluster::{Cluster, call, list_views},
-    commands::{
-        rollout_control::report,
-        watch::{ConfigTarget, Goal},
-    },
+    commands::{rollout_control::report, watch::ConfigTarget},
     exit::Result,
+    goal::Goal,
     intent::AppliedChange,
     options::FollowArgs,
     patch::{PatchPlan, command_params, patch_config},

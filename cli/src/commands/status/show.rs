@@ -3,16 +3,14 @@
 use jiff::Timestamp;
 use quorate_crds::DistributedConfig;
 
-use super::{Subject, evidence::Evidence, freshness, pod_log, screen::Screen};
+use super::{StatusDetail, detail_text, read_detail, replicas};
 use crate::{
+    account::{Subject, evidence::Evidence, freshness, pod_log, screen::Screen, view::KSTATUS},
     cluster::Cluster,
-    commands::{
-        rejected::RejectedChange,
-        status::{KSTATUS, StatusDetail, detail_text, read_detail, replicas},
-    },
     exit::Result,
     outcome::ConfigOutcome,
     printer::{Printer, note, write_stdout},
+    rejected::RejectedChange,
     revision_store::HeadAnnotations,
 };
 

@@ -77,7 +77,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use crate::{
-        commands::diff::{compare_files, files_text},
+        difference::{compare_files, files_text},
         manifest::{files::ManifestText, objects::Manifests},
         testing::PLAIN,
     };

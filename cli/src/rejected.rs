@@ -6,9 +6,9 @@ use quorate_crds::{DistributedConfig, RolledBack};
 use quorate_resolve::failure::{self, FailedContainer, FailedPod};
 use serde::Serialize;
 
-use super::diff::{FileChange, FileDiff, compare_files, files_text};
 use crate::{
     cluster::Cluster,
+    difference::{FileChange, FileDiff, compare_files, files_text},
     format::{Style, Tone, printable, printable_line},
     revision_store,
 };
