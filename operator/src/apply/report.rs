@@ -6,13 +6,13 @@ use quorate_client::Raw;
 use quorate_crds::{DistributedConfig, DistributedConfigStatus};
 
 use crate::{
-    Key, Operator,
+    Key, Operator, Reason,
     api::{ApiError, call},
     status,
 };
 
 /// Emits events that this operator has not emitted yet. An event that the API server rejects is
-/// only logged.
+/// only logged. `of_rollback` is sent if the event of a rollback is new.
 ///
 /// # Errors
 /// Those of the API server, except for rejections.
@@ -20,6 +20,7 @@ pub async fn emit_events(
     operator: &Operator,
     config: &DistributedConfig,
     events: Vec<Event>,
+    mut of_rollback: Option<status::Notice>,
 ) -> Result<(), ApiError> {
     let key = Key::of(config);
     for event in events {
@@ -43,10 +44,9 @@ pub async fn emit_events(
                 .as_ref()
                 .map_or_else(ApiError::is_rejection, |is_new| *is_new)
                 && is_own
+                && event.reason.as_deref() == Some(Reason::RolledBack.as_str())
             {
-                operator
-                    .notifier
-                    .tell(status::Notice::of_event(config, &event));
+                operator.notifier.tell(of_rollback.take());
             }
             created?;
             match &copy {

@@ -61,7 +61,8 @@ pub(super) async fn publish(
     let last_account = store.account(&Key::of(&**config));
     let events =
         status::rollout_events(config, &snapshot, last_account.as_deref(), Timestamp::now());
-    (emit_events(operator, config, events).await).map_err(RunError::Report)?;
+    let notice = status::Notice::of_rollback(config, &snapshot, last_account.as_deref());
+    (emit_events(operator, config, events, notice).await).map_err(RunError::Report)?;
     attempt.step(super::run_error::RESOLVING);
     let for_agreed = config.spec.agreement.as_ref().map(|_| sources.clone());
     let for_account = config.spec.workload.is_none().then(|| sources.clone());

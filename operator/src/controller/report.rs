@@ -40,7 +40,7 @@ pub(super) async fn refresh_volumes(
             operator.metrics.error(&error);
             let warning =
                 status::volume_refresh_warning(config, snapshot, &error, Timestamp::now());
-            emit_events(operator, config, vec![warning]).await?;
+            emit_events(operator, config, vec![warning], None).await?;
             Ok(None)
         }
     }
@@ -61,6 +61,19 @@ impl Report<'_> {
         self.run.map(|run| &run.snapshot)
     }
 
+    /// Whether the event of a rollback has the words of the account.
+    fn words_the_rollback(&self, config: &DistributedConfig) -> bool {
+        config.spec.workload.is_some() && self.told.account.state == WorkloadState::TakenBack
+    }
+
+    /// The notice that goes with that event.
+    fn rollback_notice(&self, config: &DistributedConfig) -> Option<Notice> {
+        if self.words_the_rollback(config) {
+            return Some(Notice::of_account(config, "RolledBack", self.told));
+        }
+        Notice::of_rollback(config, self.snapshot()?, Some(&self.told.account))
+    }
+
     /// The events of revisions and rollout steps.
     fn events(&self, config: &DistributedConfig, now: Timestamp) -> Vec<Event> {
         let outcome = self.run.map(|run| &run.outcome);
@@ -69,7 +82,7 @@ impl Report<'_> {
             let account = Some(&self.told.account);
             events.extend(status::rollout_events(config, &run.snapshot, account, now));
         }
-        if config.spec.workload.is_some() && self.told.account.state == WorkloadState::TakenBack {
+        if self.words_the_rollback(config) {
             let is_rollback =
                 |event: &&mut Event| event.reason.as_deref() == Some(Reason::RolledBack.as_str());
             for event in events.iter_mut().filter(is_rollback) {
@@ -213,7 +226,7 @@ pub(super) async fn write_status(
                 .and_then(|run| status::layer_warnings(&newest, &run.findings.warnings, now)),
         );
     }
-    let emitted = emit_events(operator, config, events);
+    let emitted = emit_events(operator, config, events, report.rollback_notice(config));
     if report.run.is_some() {
         emitted.await?;
     } else {
@@ -254,7 +267,7 @@ pub(super) async fn write_status(
                 tracing::info!(config = %key, revision = status.revision, %reason, message);
             }
             operator.store.status_attempted(&key, false);
-            let notice = Notice::of_status(&newest, &status);
+            let notice = Notice::of_status(&newest, &status, report.told);
             operator.notifier.tell(notice);
             if let Ok(mut written) = written.parse() {
                 // The watch has the current managedFields.

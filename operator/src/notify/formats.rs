@@ -80,7 +80,7 @@ mod tests {
     fn body(path: &str) -> Value {
         let config = json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {}});
         let config = serde_json::from_value(config).unwrap();
-        let notice = Notice::new(&config, "Held", "a_b > 1 & <users/all>");
+        let notice = Notice::new(&config, "Held", "a_b > 1 & <users/all>", None);
         let url = format!("https://chat.test{path}").parse().unwrap();
         let body = Format::of(&url).body(&notice).to_string();
         serde_json::from_str(&body.replace('\u{200b}', "·")).unwrap()

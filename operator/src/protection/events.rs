@@ -45,8 +45,8 @@ pub async fn tell_sources(
             name: Some(source.name),
             ..ObjectReference::default()
         };
-        let event = status::refusal_event(config, entry, regarding, Timestamp::now());
-        emit_events(operator, config, vec![event]).await?;
+        let event = status::refusal_event(config, (head, entry), regarding, Timestamp::now());
+        emit_events(operator, config, vec![event], None).await?;
     }
     Ok(())
 }

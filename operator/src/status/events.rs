@@ -133,7 +133,7 @@ pub fn rollout_events(
         .as_ref()
         .filter(|entry| status.rolled_back != Some(entry.revision))
     {
-        let note = account::taken_back(config, account, (head, entry));
+        let (note, _) = account::taken_back(config, account, (head, entry));
         events.push(Draft::warning(entry.revision, "RolledBack", &note).build(config, now));
     }
     let Some(active) = rollout else {

@@ -41,6 +41,8 @@ pub(super) struct Troubles {
     all: Vec<(Reason, String)>,
     /// Whether a ready pod has started on the published revision.
     pub has_started: bool,
+    /// The first descriptions without the errors of reload hooks, if any may have one.
+    pub without_output: Option<String>,
 }
 
 impl Troubles {
@@ -96,8 +98,18 @@ impl Troubles {
         };
         let staying = inputs.pods.iter().filter(|pod| !pod.terminating);
         let staying = staying.chain(inputs.staying_pinned().map(|of| &of.pod));
-        let mut all: Vec<_> = staying.filter_map(trouble).collect();
-        all.sort_by_key(|(reason, _)| REASONS.iter().position(|one| one == reason));
+        let mut all: Vec<_> = (staying.filter_map(|pod| Some((trouble(pod)?, pod)))).collect();
+        all.sort_by_key(|((reason, _), _)| REASONS.iter().position(|one| one == reason));
+        let plain = all.iter().map(|((reason, text), pod)| match reason {
+            Reason::ReloadFailing => format!("{} fails to reload", pod.name),
+            _ => text.clone(),
+        });
+        let plain: Vec<_> = plain.collect();
+        let all: Vec<_> = all.into_iter().map(|(trouble, _)| trouble).collect();
+        let without_output = (all
+            .iter()
+            .any(|(reason, _)| *reason == Reason::ReloadFailing))
+        .then(|| name_list(plain.iter().map(String::as_str)));
         let has_started = !all.is_empty()
             && pods::readers(head, inputs).iter().any(|one| {
                 let health = &one.pod.health;
@@ -105,7 +117,11 @@ impl Troubles {
                     && health.outdated.is_empty()
                     && health.start.oldest_run >= Some(one.since)
             });
-        Self { all, has_started }
+        Self {
+            all,
+            has_started,
+            without_output,
+        }
     }
 
     pub const fn count(&self) -> usize {

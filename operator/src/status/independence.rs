@@ -3,10 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use quorate_crds::RolledBack;
+use quorate_crds::{RolledBack, head::Head};
 use quorate_resolve::{Problems, SourceRef, inputs::Input};
 
-use super::conditions::{ConditionSet, invalid, stalled};
+use super::{
+    conditions::{ConditionSet, invalid, stalled},
+    rollbacks,
+};
 use crate::{
     Reason,
     decide::{
@@ -191,7 +194,7 @@ impl Independence {
 
     /// The notes of the account, whose cause may already tell of the `shown` rollback.
     #[must_use]
-    pub fn notes(&self, shown: Option<i64>) -> Vec<String> {
+    pub fn notes(&self, head: &Head, shown: Option<i64>) -> Vec<String> {
         let independent = || {
             self.values
                 .iter()
@@ -201,10 +204,9 @@ impl Independence {
             let fate = match &value.state {
                 ValueState::OnItsWay => "is being rolled out by itself".to_owned(),
                 ValueState::Held(why) => format!("is held back from the pods: {why}"),
-                ValueState::Rejected(RolledBack {
-                    revision, reason, ..
-                }) if Some(*revision) != shown => {
-                    format!("was taken back (revision {revision}): {reason}")
+                ValueState::Rejected(rollback) if Some(rollback.revision) != shown => {
+                    let reason = rollbacks::explain(head, rollback);
+                    format!("was taken back (revision {}): {reason}", rollback.revision)
                 }
                 ValueState::Undone => {
                     "was undone, and stays back until it is rewritten or the pin ends".to_owned()

@@ -15,6 +15,7 @@ mod notices;
 mod pods;
 mod protection;
 mod restart_limits;
+mod rollbacks;
 mod sources;
 mod unstarted;
 mod waiting;

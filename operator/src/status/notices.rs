@@ -3,23 +3,15 @@
 //! Each notice stems from one write that only one operator can make, so none is sent twice. The
 //! output of checks and hooks is left out, since a chat has other readers than the status.
 
-use k8s_openapi::{api::events::v1::Event, apimachinery::pkg::apis::meta::v1::Condition};
-use quorate_crds::{DistributedConfig, DistributedConfigStatus, WorkloadRef};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use quorate_crds::{Account, DistributedConfig, DistributedConfigStatus, WorkloadRef};
 use serde::Serialize;
 
-use super::account::occasion;
-use crate::{Key, Reason};
+use super::account::{Told, occasion, taken_back};
+use crate::{Key, Reason, store::HeadSnapshot};
 
 /// The most characters of a notice's message.
 const MAX_CHARACTERS: usize = 600;
-
-/// The words after which a message has the output of a pod's program.
-const BEFORE_OUTPUT: [&str; 4] = [
-    "the pre-publish check",
-    "a reload hook",
-    "through the local API",
-    "fails to reload",
-];
 
 /// What a webhook hears.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -41,16 +33,21 @@ pub struct Notice {
 }
 
 impl Notice {
-    pub(crate) fn new(config: &DistributedConfig, event: &'static str, message: &str) -> Self {
+    /// `without_output` stands for a message that may quote a program.
+    pub(crate) fn new(
+        config: &DistributedConfig,
+        event: &'static str,
+        message: &str,
+        without_output: Option<&str>,
+    ) -> Self {
         let (key, workload) = (Key::of(config), config.spec.workload.as_ref());
         let subject = workload.map_or_else(
             || key.to_string(),
             |workload| format!("{:?} {}/{}", workload.kind, key.namespace, workload.name),
         );
-        let ends = BEFORE_OUTPUT.map(|words| Some(message.find(words)? + words.len()));
-        let end = ends.into_iter().flatten().min().unwrap_or(message.len());
-        let mut shown: String = message[..end].chars().take(MAX_CHARACTERS).collect();
-        if shown.len() < message.len() {
+        let permitted = without_output.unwrap_or(message);
+        let mut shown: String = permitted.chars().take(MAX_CHARACTERS).collect();
+        if shown != message {
             let Key { namespace, name } = &key;
             shown += &format!(". `kubectl quorate status {name} -n {namespace}` shows the rest.");
         }
@@ -67,17 +64,33 @@ impl Notice {
         }
     }
 
-    /// The notice for an event that this operator has created.
+    /// The notice for the event of the last rollback.
     #[must_use]
-    pub fn of_event(config: &DistributedConfig, event: &Event) -> Option<Self> {
-        let note = event.note.as_deref()?;
-        (event.reason.as_deref() == Some(Reason::RolledBack.as_str()))
-            .then(|| Self::new(config, "RolledBack", note))
+    pub fn of_rollback(
+        config: &DistributedConfig,
+        snapshot: &HeadSnapshot,
+        account: Option<&Account>,
+    ) -> Option<Self> {
+        let head = snapshot.head()?;
+        let rollback = head.rollout_state.rolled_back.as_ref()?;
+        let (message, plain) = taken_back(config, account, (head, rollback));
+        Some(Self::new(config, "RolledBack", &message, plain.as_deref()))
+    }
+
+    /// The notice in the words of an account.
+    #[must_use]
+    pub fn of_account(config: &DistributedConfig, event: &'static str, told: &Told) -> Self {
+        let plain = told.without_output.as_deref();
+        Self::new(config, event, &told.conditions.message, plain)
     }
 
     /// The notice for a status that this operator has written over that of `config`.
     #[must_use]
-    pub fn of_status(config: &DistributedConfig, new: &DistributedConfigStatus) -> Option<Self> {
+    pub fn of_status(
+        config: &DistributedConfig,
+        new: &DistributedConfigStatus,
+        told: &Told,
+    ) -> Option<Self> {
         let old = config.status.as_ref();
         let (ready, was_ready) = (find(new, "Ready")?, old.and_then(|old| find(old, "Ready")));
         let behind_pin = |of: &DistributedConfigStatus| {
@@ -87,7 +100,7 @@ impl Notice {
                 .then(|| account.changes().first().map(|last| last.time.0))
         };
         if behind_pin(new).is_some() && behind_pin(new) != old.and_then(behind_pin) {
-            return Some(Self::new(config, "Held", &ready.message));
+            return Some(Self::of_account(config, "Held", told));
         }
         if holds(ready) {
             let (was_ready, stalled) = (was_ready?, find(old?, "Stalled")?);
@@ -95,8 +108,9 @@ impl Notice {
             let was_stalled =
                 holds(stalled) || stalled.last_transition_time.0 > was_ready.last_transition_time.0;
             let message = format!("recovered: {}", ready.message);
+            let plain = (told.without_output.as_ref()).map(|plain| format!("recovered: {plain}"));
             return (!holds(was_ready) && was_stalled)
-                .then(|| Self::new(config, "Recovered", &message));
+                .then(|| Self::new(config, "Recovered", &message, plain.as_deref()));
         }
         let has_new_cause = old.zip(was_ready).is_none_or(|(old, was)| {
             if let Some((old, new)) = old.account.as_ref().zip(new.account.as_ref()) {
@@ -115,7 +129,7 @@ impl Notice {
             candidate.held.then_some(candidate.revision)
         };
         let is_held = held(new).is_some() && held(new) != old.and_then(held);
-        (is_stalled || is_held).then(|| Self::new(config, "Held", &ready.message))
+        (is_stalled || is_held).then(|| Self::of_account(config, "Held", told))
     }
 }
 
@@ -136,9 +150,10 @@ mod tests {
         let config =
             serde_json::json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {}});
         let config = serde_json::from_value(config).unwrap();
-        let message = "<!here> @all [a](b) a: rejected by the pre-publish check: password=hunter2";
+        let plain = "<!here> @all [a](b) a: rejected by the pre-publish check";
+        let message = format!("{plain}: password=hunter2");
         assert_eq!(
-            Notice::new(&config, "Held", message)
+            Notice::new(&config, "Held", &message, Some(plain))
                 .text
                 .replace('\u{200b}', "|"),
             "Quorate: shop/web: &lt;!here&gt; @|all [a]|(b) a: rejected by the pre-publish check. \

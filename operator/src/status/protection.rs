@@ -14,7 +14,7 @@ use super::{
     count,
     events::{Draft, MAX_NOTE_BYTES},
     health::Troubles,
-    truncated,
+    rollbacks, truncated,
 };
 use crate::{
     Reason,
@@ -125,17 +125,12 @@ pub(super) fn leak(head: &Head, inputs: &RolloutInputs) -> Option<String> {
 /// What the workload itself is to show, while its pods do not run what was applied.
 #[must_use]
 pub fn workload_verdict(
-    (
-        config,
-        Told {
-            account,
-            conditions,
-        },
-    ): (&DistributedConfig, &Told),
+    (config, told): (&DistributedConfig, &Told),
     findings: &Findings,
     head: &Head,
     inputs: &RolloutInputs,
 ) -> Option<ShownVerdict> {
+    let (account, conditions) = (&told.account, &told.conditions);
     let (state, failure) = (&head.rollout_state, halt::failure(head, inputs));
     let on_second_try = (state.rejected(&head.hash)).filter(|_| state.baking_since.is_some());
     let rollback =
@@ -153,7 +148,7 @@ pub fn workload_verdict(
     // The verdict stands while a later change or a second try is under way.
     let message = match (rollback, failure) {
         _ if account.state.needs_person() => conditions.message.clone(),
-        (Some(rollback), _) => account::taken_back(config, Some(account), (head, rollback)),
+        (Some(rollback), _) => account::taken_back(config, Some(account), (head, rollback)).0,
         (None, Some(failure)) => format!("the release has failed: {}", failure.reason),
         (None, None) => conditions.message.clone(),
     };
@@ -224,7 +219,7 @@ pub fn workload_event(
 #[must_use]
 pub fn refusal_event(
     config: &DistributedConfig,
-    entry: &RolledBack,
+    (head, entry): (&Head, &RolledBack),
     source: ObjectReference,
     now: Timestamp,
 ) -> Event {
@@ -236,7 +231,7 @@ pub fn refusal_event(
     let note = format!(
         "the change was taken back from {}, and is still in this object: {}",
         workload.unwrap_or_default(),
-        entry.reason
+        rollbacks::explain(head, entry)
     );
     let step = config.metadata.uid.clone().unwrap_or_default();
     Draft::warning(entry.revision, "RolledBack", &note)

@@ -150,7 +150,12 @@ async fn a_webhook_hears_of_each_rollback_hold_and_recovery_once() {
 
         shop.set(2).await;
         shop.put_report("a", 1, "Rejected");
+        shop.api.edit(&format!("{REPLICAS}/web.a"), |report| {
+            report["spec"]["message"] = json!("a sidecar of any release quotes hunter2");
+        });
         let told = next().await;
+        let end = "pods have rejected it. `kubectl quorate status web -n shop` shows the rest.";
+        assert!(told.ends_with(end) && !told.contains("hunter2"), "{told}");
         assert!(
             told.starts_with("RolledBack Quorate: shop/web: the change of /x in layer a (dcfg/web) was taken back"),
             "{told}"

@@ -12,9 +12,7 @@ use quorate_crds::{
 use super::good::with_proof;
 use crate::{
     decide::{
-        facts::{
-            DecisionInput, Desired, RolloutInputs, Times, Verdict, proofs, words::rough_duration,
-        },
+        facts::{DecisionInput, Desired, RolloutInputs, Times, Verdict, proofs},
         pods::{
             Finding, Victims,
             stage::{is_at_work, running_for},
@@ -22,9 +20,6 @@ use crate::{
     },
     store::{Pod, ReplicaReport},
 };
-
-/// What the reason of a rollback says before the time until its next try.
-pub const NEXT_TRY: &str = "; since a start can fail by chance, the change is tried again after";
 
 /// The most contents that a head remembers.
 const MAX_CONTENTS: usize = 8;
@@ -53,7 +48,7 @@ pub struct Rollback<'a> {
 
 impl Rollback<'_> {
     /// Records the rollback in the state that follows it.
-    pub fn record(&self, state: &mut RolloutState, mut rollback: RolledBack) {
+    pub fn record(&self, state: &mut RolloutState, rollback: RolledBack) {
         let is_gated = self.rollout.health_gate().is_some();
         let returned = state.rejected(&rollback.hash);
         let returned = returned.filter(|before| before.standing.has_returned());
@@ -74,12 +69,6 @@ impl Rollback<'_> {
         let pause = self.inputs.times.retry_pause(retries);
         let has_passed = state.proven.iter().any(|proof| proof.hash == rollback.hash);
         let pause = pause.filter(|_| self.may_retry(has_passed, excuses > 0));
-        if standing == Standing::Withdrawn {
-            rollback.reason += "; it is tried once more when they are well";
-        } else if let Some(pause) = pause {
-            let pause = rough_duration(pause.cast_unsigned());
-            rollback.reason += &format!("{NEXT_TRY} {pause}");
-        }
         let new = RejectedContent {
             rollback: RolledBack {
                 reason: rollback.reason.chars().take(MAX_REASON).collect(),

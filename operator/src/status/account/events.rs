@@ -7,19 +7,21 @@ use quorate_crds::{
 };
 
 use super::{Advice, Terms, Told, history::revision_of, was_taken_back, with_next_step};
-use crate::{Reason, status::events::Draft};
+use crate::{
+    Reason,
+    status::{events::Draft, rollbacks},
+};
 
 /// The event for a state that the status does not show yet. A warning is about the config, and is
 /// copied to the workload. A take-back has its event from the rollback itself.
 #[must_use]
 pub fn state_event(
     (config, workload): (&DistributedConfig, Option<ObjectReference>),
-    Told {
-        account,
-        conditions,
-    }: &Told,
+    told: &Told,
     now: Timestamp,
 ) -> Option<Event> {
+    let (account, conditions) = (&told.account, &told.conditions);
+    let message = &conditions.message;
     let shown = config
         .status
         .as_ref()
@@ -27,7 +29,6 @@ pub fn state_event(
     if shown.is_some_and(|shown| occasion(shown) == occasion(account)) {
         return None;
     }
-    let message = &conditions.message;
     let step = format!("{} {}", occasion(account), conditions.reason);
     let outcome = account.change.as_ref().map(|change| change.outcome);
     let normal = |reason, note: &str| {
@@ -84,12 +85,13 @@ pub fn occasion(account: &Account) -> String {
 }
 
 /// Says that a change was rolled back, also before its account or when that is about a later one.
+/// The second text stands for the first in a chat, if that may quote a check or a hook.
 #[must_use]
 pub fn taken_back(
     config: &DistributedConfig,
     account: Option<&Account>,
     (head, rollback): (&Head, &RolledBack),
-) -> String {
+) -> (String, Option<String>) {
     let is_config = config.spec.workload.is_none();
     let mut changes = account.into_iter().flat_map(Account::changes);
     // The restart of a workload has the revision of the change before it, and no sources.
@@ -101,15 +103,13 @@ pub fn taken_back(
         None if is_config => "a change".to_owned(),
         None => "a change of the ConfigMaps or Secrets".to_owned(),
     };
-    let outcome = format!(
-        "{subject} {}: {}",
-        was_taken_back(config, rollback),
-        rollback.reason
-    );
+    let outcome = |cause| format!("{subject} {}: {cause}", was_taken_back(config, rollback));
+    let plain = rollbacks::without_output(config, rollbacks::cause(head, rollback));
     // The next step for a workload depends on its release, which only its account knows.
     let next =
         is_config.then(|| Advice::after(head, rollback).next_step(&Terms::of(config, change)));
-    with_next_step(outcome, next.as_deref())
+    let message = with_next_step(outcome(rollbacks::explain(head, rollback)), next.as_deref());
+    (message, plain.map(outcome))
 }
 
 /// The note of the event that a protected workload's config has for each revision.

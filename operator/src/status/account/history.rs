@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_crds::{ChangeOutcome as Outcome, ChangedSource, RolledBack, WorkloadChange};
 use quorate_resolve::workload::Source;
 
-use crate::{decide::verdict::rejected::NEXT_TRY, status::truncated};
+use crate::{compat::reasons::before_next_try, status::truncated};
 
 /// The most sources of a change, and the most keys of each.
 pub(super) const MAX_NAMES: usize = 8;
@@ -44,9 +44,6 @@ pub(super) fn conclude(change: &mut WorkloadChange, outcome: Outcome, cause: Opt
 
 /// Records the rollback of a change. The history outlasts the next try, so it names none.
 pub(super) fn roll_back(change: &mut WorkloadChange, rollback: &RolledBack) {
-    conclude(
-        change,
-        Outcome::TakenBack,
-        rollback.reason.split(NEXT_TRY).next(),
-    );
+    let cause = before_next_try(&rollback.reason).unwrap_or(&rollback.reason);
+    conclude(change, Outcome::TakenBack, Some(cause));
 }

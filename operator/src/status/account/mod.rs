@@ -50,6 +50,8 @@ pub struct Told {
     pub account: Account,
     /// The conditions. Their message has the outcome with its cause, and then the next step.
     pub conditions: ConditionSet,
+    /// What a chat gets in place of a message that may quote the output of a check or a hook.
+    pub without_output: Option<String>,
 }
 
 /// Derives from a state what the accounts of all configs and workloads say alike.
@@ -103,6 +105,8 @@ impl Builder<'_> {
             _ => account.cause.clone(),
         };
         let progress = (account.progress.clone()).filter(|_| self.reading.about == About::Tried);
+        let without_output =
+            (self.reading.without_output.as_ref()).map(|cause| format!("{outcome}: {cause}"));
         let details: Vec<_> = [progress, cause].into_iter().flatten().collect();
         let outcome = match (details.join("; "), &account.judged) {
             (details, _) if !details.is_empty() => format!("{outcome}: {details}"),
@@ -117,6 +121,7 @@ impl Builder<'_> {
         Told {
             account,
             conditions,
+            without_output,
         }
     }
 

@@ -1,8 +1,9 @@
 //! The state of a config or a protected workload, before it is put into words.
 
-use quorate_crds::WorkloadState as State;
+use quorate_crds::{DistributedConfig, RolledBack, WorkloadState as State, head::Head};
 
 use super::advice::Advice;
+use crate::status::rollbacks;
 
 /// What a state is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +39,8 @@ pub(super) struct Reading {
     pub state: State,
     pub about: About,
     pub cause: Option<String>,
+    /// What a chat gets in place of a cause that may quote the output of a check or a hook.
+    pub without_output: Option<String>,
     pub advice: Option<Advice>,
     /// Whether the pods without the change fail too.
     pub old_pods_fail: bool,
@@ -53,6 +56,7 @@ impl Reading {
             state,
             about,
             cause: (!cause.is_empty()).then(|| cause.to_owned()),
+            without_output: None,
             advice: advice.into(),
             old_pods_fail: false,
             is_stuck: false,
@@ -70,6 +74,19 @@ impl Reading {
         let clauses: Vec<_> = self.cause.take().into_iter().chain(clause.into()).collect();
         self.cause = (!clauses.is_empty()).then(|| clauses.join("; "));
         self
+    }
+
+    /// Marks the cause as one that may quote a program, if there is a clause to stand for it.
+    pub fn quoting(mut self, without_output: Option<String>) -> Self {
+        self.without_output = without_output;
+        self
+    }
+
+    /// Completes a cause that ends with the reason of this rollback.
+    pub fn after(self, config: &DistributedConfig, head: &Head, rollback: &RolledBack) -> Self {
+        let cause = rollbacks::cause(head, rollback);
+        (self.and(rollbacks::next_try(head, rollback)))
+            .quoting(rollbacks::without_output(config, cause))
     }
 
     pub fn advising(mut self, advice: Advice) -> Self {

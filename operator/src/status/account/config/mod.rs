@@ -309,7 +309,8 @@ impl Facts<'_> {
         let shown = self.rollback().filter(|_| reading.about == About::Rejected);
         let of_values = self
             .independence()
-            .map(|found| found.notes(shown.map(|last| last.revision)));
+            .zip(self.head())
+            .map(|(found, head)| found.notes(head, shown.map(|last| last.revision)));
         all.into_iter()
             .flatten()
             .chain(of_values.into_iter().flatten())

@@ -1,13 +1,13 @@
 //! Reads the state of a config, and its cause, from the decision of a run.
 
-use quorate_crds::{PinEffect, RestartState, WorkloadState as State, head::Head};
+use quorate_crds::{PinEffect, RestartState, RollbackCause, WorkloadState as State, head::Head};
 use quorate_resolve::Problems;
 
 use super::{About, Advice, Detail, Facts, Reading, readers::Readers};
 use crate::{
     Reason,
     decide::{ApplyOutcome, BlockReason, facts::Stay, verdict::good},
-    status::health::Troubles,
+    status::{health::Troubles, rollbacks::without_output},
 };
 
 /// Decides the state.
@@ -28,10 +28,15 @@ pub(super) fn read(
         troubles,
     };
     let failing = |about, advice| Reading::new(State::Failing, about, cause, advice);
-    match conditions.reason {
-        Reason::RolledBack => pods.after_rollback(),
-        Reason::RestartFailed => failing(About::Rejected, Advice::DeleteLeftovers),
-        Reason::Rejected => failing(About::Current, Advice::Correct),
+    let reading = match conditions.reason {
+        Reason::RolledBack => {
+            let advice = (facts.rollback()).map(|rollback| Advice::after(head, rollback));
+            pods.after_rollback(State::TakenBack, advice)
+        }
+        Reason::RestartFailed => pods.after_rollback(State::Failing, Some(Advice::DeleteLeftovers)),
+        Reason::Rejected => failing(About::Current, Advice::Correct).quoting(Some(
+            "there is no earlier revision to roll back to".to_owned(),
+        )),
         Reason::PodsUnready => failing(About::Pods, Advice::GrantAccess),
         Reason::PodsFailing => match facts.outcome {
             ApplyOutcome::Blocked(BlockReason::Kept(kept)) => {
@@ -40,7 +45,8 @@ pub(super) fn read(
                     Stay::OldContentFails => Advice::FindOutage,
                     _ => Advice::DecideOnUndo,
                 };
-                failing(About::Current, advice)
+                let plain = (kept.cause).and_then(|cause| without_output(facts.config, cause));
+                failing(About::Current, advice).quoting(plain)
             }
             _ => pods
                 .unwell()
@@ -72,7 +78,14 @@ pub(super) fn read(
             Some(unwell) => unwell.and(cause.clone()),
             None => undelivered(facts),
         },
+    };
+    // The progress of a vote quotes the pods that reject, and that of a canary step those that fail
+    // to reload. A trial that is held waits for neither.
+    let is_held = facts.progress.is_some_and(|progress| progress.is_held);
+    if reading.about == About::Tried && !is_held {
+        return reading.quoting(Some("its rollout has not ended".to_owned()));
     }
+    reading
 }
 
 /// What was written cannot become the files of any pod.
@@ -146,20 +159,23 @@ impl Pods<'_> {
 
     /// Adds the pods' troubles to a state that is about something else.
     fn add_to(&self, reading: Reading) -> Reading {
-        match self.troubles.gravest() {
-            Some((_, how)) => reading.and(how),
-            None => reading,
-        }
+        let Some((_, how)) = self.troubles.gravest() else {
+            return reading;
+        };
+        let plain = (self.troubles.without_output.clone())
+            .and_then(|plain| reading.clone().and(plain).cause);
+        reading.and(how).quoting(plain)
     }
 
-    fn after_rollback(&self) -> Reading {
-        let advice = (self.facts.rollback()).map(|rollback| Advice::after(self.head, rollback));
-        Reading::new(
-            State::TakenBack,
-            About::Rejected,
-            &self.facts.conditions.message,
-            advice,
-        )
+    fn after_rollback(&self, state: State, advice: Option<Advice>) -> Reading {
+        let Facts {
+            config, conditions, ..
+        } = self.facts;
+        let reading = Reading::new(state, About::Rejected, &conditions.message, advice);
+        match self.facts.rollback() {
+            Some(rollback) => reading.after(config, self.head, rollback),
+            None => reading.quoting(without_output(config, RollbackCause::Unknown)),
+        }
     }
 
     fn unwell(&self) -> Option<Reading> {
@@ -173,7 +189,8 @@ impl Pods<'_> {
             _ if self.fail_with_change() && has_way_back => (About::Current, Advice::Undo),
             _ => (About::Pods, self.inspection()),
         };
-        Some(Reading::new(State::Failing, about, &how, advice))
+        let reading = Reading::new(State::Failing, about, &how, advice);
+        Some(reading.quoting(self.troubles.without_output.clone()))
     }
 
     /// New pods get time to start, but a failure does not end before one of them is ready.
@@ -214,11 +231,11 @@ impl Pods<'_> {
                 awaits_person.then_some(Advice::ReplacePods),
             ),
             (Some((_, cause)), _) => (State::Held, cause, Some(Advice::ClearObstacle)),
-            (None, Some((pod, cause))) => (
-                on_its_way,
-                cause,
-                Some(Advice::ReadSidecarLog(pod.name.clone())),
-            ),
+            (None, Some((pod, cause))) => {
+                let advice = Advice::ReadSidecarLog(pod.name.clone());
+                return Reading::new(on_its_way, About::Current, &cause, advice)
+                    .quoting(Some(format!("{} lacks them", pod.name)));
+            }
             (None, None) if let Some(cause) = self.readers.without_access() => {
                 let mut waiting = facts.inputs.without_access.iter();
                 let lacks_access = waiting.any(|pod| pod.remedy.is_some());

@@ -20,6 +20,7 @@ use crate::{
         account::{About, Advice, Detail, Reading},
         health::Troubles,
         protection::leak,
+        rollbacks::without_output,
         sources::differing_secrets,
     },
     store::health::Awaited,
@@ -30,7 +31,11 @@ pub(super) fn read(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Readi
     let (conditions, rollback) = (facts.conditions, &facts.head.rollout_state.rolled_back);
     let strays = Strays::of(facts.head, facts.inputs);
     let with_leftovers = |rollback: &RolledBack, advice| {
-        Reading::new(State::Failing, About::Rejected, &rollback.reason, advice)
+        Reading::new(State::Failing, About::Rejected, &rollback.reason, advice).after(
+            facts.config,
+            facts.head,
+            rollback,
+        )
     };
     let reading = match (conditions.reason, facts.outcome) {
         _ if facts.inputs.is_aside() => {
@@ -42,7 +47,10 @@ pub(super) fn read(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Readi
         (_, ApplyOutcome::Blocked(BlockReason::NoGoodRevision(failure))) => {
             let cause =
                 format!("{failure}, and there are no earlier ConfigMaps and Secrets to go back to");
+            // Only the reports of sidecars have the output of a program.
+            let has_reports = !facts.inputs.replicas.is_empty();
             Reading::new(State::Failing, About::Current, &cause, Advice::Correct)
+                .quoting(has_reports.then(|| "it has failed".to_owned()))
         }
         (Reason::RolledBack, _) if let Some(rollback) = rollback => taken_back(facts, rollback),
         // The restored content may get a trial of its own, which is nobody's change.
@@ -154,6 +162,7 @@ fn of_kept(facts: &Facts<'_>, kept: &Kept) -> Reading {
         _ => None,
     };
     let mut reading = Reading::new(state, About::Current, failure, advice)
+        .quoting(cause.and_then(|cause| without_output(facts.config, cause)))
         .and(obstacle)
         .and((old_pods_fail && state == State::Halted).then(|| "the old pods fail too".to_owned()))
         .and(leak(facts.head, facts.inputs));
@@ -175,7 +184,8 @@ fn inspection(facts: &Facts<'_>) -> Advice {
 
 fn taken_back(facts: &Facts<'_>, rollback: &RolledBack) -> Reading {
     let advice = for_workload(facts, Advice::after(facts.head, rollback));
-    let mut reading = Reading::new(State::TakenBack, About::Rejected, &rollback.reason, advice);
+    let mut reading = Reading::new(State::TakenBack, About::Rejected, &rollback.reason, advice)
+        .after(facts.config, facts.head, rollback);
     if pods::most_fail_with_published_content(facts) {
         (reading.old_pods_fail, reading.advice) = (true, Some(Advice::FindOutage));
         reading = reading.and("the pods now fail without the change too".to_owned());
@@ -194,8 +204,8 @@ fn unwell(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Reading {
     let has_never_worked = proofs::of_code(head, &facts.workload.template.code).is_none();
     let is_about_current_suspect =
         has_new_pod_spec && (has_never_worked || earlier.any(|pinned| pinned.pod.ready));
-    let troubles = Troubles::of(head, inputs).condition();
-    let cause = troubles.map_or_else(
+    let troubles = Troubles::of(head, inputs);
+    let cause = troubles.condition().map_or_else(
         || "the workload has not become available in time".to_owned(),
         |(_, troubles)| troubles,
     );
@@ -211,7 +221,7 @@ fn unwell(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Reading {
     } else {
         Reading::new(State::Failing, About::Pods, &cause, inspection(facts))
     };
-    with_waiting_pod(facts, reading)
+    with_waiting_pod(facts, reading.quoting(troubles.without_output))
 }
 
 /// A change breaks a rule, looks like an accident, or lacks what the pods require.
