@@ -38,6 +38,7 @@ async fn the_readme_shows_the_real_status(shell: &Shell<'_>) {
     // A busy node may not serve the log in time, and may cause further notes.
     let shown: Vec<_> = block.filter(|line| !line.contains("log|")).collect();
     let shown = shown.join("\n").replace("default/", "examples/");
+    let shown = shown.replace("-n default", "-n examples");
     let printed = wait_for("the README's status", || async {
         let printed = shell.run(command).map_err(|error| error.to_string())?;
         let mut words = lasting_words(&printed).into_iter();

@@ -7,7 +7,7 @@ use quorate_crds::{
 
 use crate::{
     Key,
-    decide::facts::words::name_list,
+    decide::facts::{Traits, words::name_list},
     status::{health::DELIVERY, unstarted::way_to_start},
 };
 
@@ -290,6 +290,36 @@ impl Advice {
     }
 }
 
+/// The next step for a config whose change was rolled back. It names `retry` if the same content
+/// may work at another time.
+pub(super) fn after_rollback(
+    config: &DistributedConfig,
+    change: Option<&WorkloadChange>,
+    (head, rollback): (&Head, &RolledBack),
+) -> String {
+    let (state, terms) = (&head.rollout_state, Terms::of(config, change));
+    let (advice, retry) = (Advice::after(head, rollback), terms.command("retry"));
+    let cause = state.rollback_cause(rollback);
+    let mut sources = change.iter().flat_map(|change| &change.sources);
+    let mut next = advice.next_step(&terms);
+    match advice {
+        Advice::FindOutage => next += &format!(", and run {retry} when the outage is over"),
+        Advice::Correct if sources.any(|source| source.name.starts_with("secret/")) => {
+            next += &format!(", or run {retry} when the Secret's new value is valid");
+        }
+        Advice::Correct if cause == RollbackCause::Gate || Traits::of(cause).is_weak_evidence => {
+            next += &format!(", or run {retry} if an outage was the cause");
+        }
+        _ => {}
+    }
+    if state.rejected(&rollback.hash).is_some_and(|rejected| {
+        rejected.retry_at.is_some() || rejected.standing == ContentStanding::Withdrawn
+    }) {
+        next += "; the change is also tried again by itself";
+    }
+    next
+}
+
 /// The commands that have an effect, out of all commands with that answer.
 pub(super) fn fitting(all: &[(WorkloadAction, bool)]) -> Vec<WorkloadAction> {
     let fitting = all.iter().filter(|(_, fits)| *fits);
@@ -320,6 +350,33 @@ mod tests {
             let mut head = Head::next(None, 3, Bundle::default(), at);
             (head.rollout_state.health.rejected).push(from_value(rejected).unwrap());
             assert_eq!(Advice::after(&head, &from_value(entry).unwrap()), advice);
+        }
+    }
+
+    #[test]
+    fn retry_is_named_if_the_change_may_work_later() {
+        use RollbackCause::{Crashed, Deadline, Gate, Rejected, SharedOutage, Unready};
+        let config = json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {}});
+        let (config, at) = (from_value(config).unwrap(), Timestamp::UNIX_EPOCH);
+        #[rustfmt::skip]
+        let cases = [
+            (Crashed, "configmap/a", None, "which is still in configmap/a"),
+            (Gate, "configmap/a", None, "retry web -n shop` if an outage was the cause"),
+            (Unready, "configmap/a", None, "retry web -n shop` if an outage was the cause"),
+            (Deadline, "configmap/a", None, "retry web -n shop`"),
+            (SharedOutage, "configmap/a", None, "retry web -n shop` when the outage is over"),
+            (Rejected, "secret/a", None, "retry web -n shop` when the Secret's new value is valid"),
+            (Rejected, "secret/a", Some(at), "is valid; the change is also tried again by itself"),
+        ];
+        for (cause, source, retry_at, end) in cases {
+            let entry = json!({"revision": 2, "hash": "sha256:1", "reason": "why", "at": at});
+            let rejected = json!({"rollback": entry, "standing": "Final", "cause": cause, "retryAt": retry_at});
+            let mut head = Head::next(None, 3, Bundle::default(), at);
+            (head.rollout_state.health.rejected).push(from_value(rejected).unwrap());
+            let change = json!({"time": at, "outcome": "TakenBack", "sources": [{"name": source}]});
+            let (change, entry) = (from_value(change).unwrap(), from_value(entry).unwrap());
+            let next = after_rollback(&config, Some(&change), (&head, &entry));
+            assert!(next.ends_with(end), "{next}");
         }
     }
 }

@@ -6,7 +6,7 @@ use quorate_crds::{
     Account, ChangeOutcome, DistributedConfig, RolledBack, WorkloadState, head::Head,
 };
 
-use super::{Advice, Terms, Told, history::revision_of, was_taken_back, with_next_step};
+use super::{Told, advice::after_rollback, history::revision_of, was_taken_back, with_next_step};
 use crate::{
     Reason,
     status::{events::Draft, rollbacks},
@@ -106,8 +106,7 @@ pub fn taken_back(
     let outcome = |cause| format!("{subject} {}: {cause}", was_taken_back(config, rollback));
     let plain = rollbacks::without_output(config, rollbacks::cause(head, rollback));
     // The next step for a workload depends on its release, which only its account knows.
-    let next =
-        is_config.then(|| Advice::after(head, rollback).next_step(&Terms::of(config, change)));
+    let next = is_config.then(|| after_rollback(config, change, (head, rollback)));
     let message = with_next_step(outcome(rollbacks::explain(head, rollback)), next.as_deref());
     (message, plain.map(outcome))
 }

@@ -22,7 +22,8 @@ pub use self::changes::with_rollback;
 use self::{changes::Changes, readers::Readers};
 use super::{
     About, Advice, Builder, Detail, MAX_TEXT_BYTES, PinnedSources, Reading, Terms, Told,
-    advice::fitting, history::revision_of,
+    advice::{after_rollback, fitting},
+    history::revision_of,
 };
 use crate::{
     decide::{
@@ -112,7 +113,6 @@ impl Facts<'_> {
         let reading = state::read(self, &readers, troubles.as_ref(), pin.as_deref());
         let (change, history) = changes.settle(&reading, pin.as_deref());
         let subject = change.as_ref();
-        let terms = Terms::of(self.config, subject);
         let builder = Builder {
             config: self.config,
             conditions: self.conditions,
@@ -121,9 +121,16 @@ impl Facts<'_> {
             reading: &reading,
             now: self.inputs.now,
         };
+        let next = match (reading.state, reading.about, builder.rollback) {
+            (State::TakenBack, About::Rejected, Some(rollback)) => {
+                Some(after_rollback(self.config, subject, rollback))
+            }
+            _ => (reading.advice.as_ref())
+                .map(|advice| advice.next_step(&Terms::of(self.config, subject))),
+        };
         builder.finish(Account {
             serving: readers.serving(&reading),
-            next: (reading.advice.as_ref()).map(|advice| advice.next_step(&terms)),
+            next,
             judged: (self.judged(subject)).filter(|_| reading.state == State::Stable),
             progress: self.progress(),
             desired: count(readers.len()),
@@ -304,7 +311,7 @@ impl Facts<'_> {
             readers.strangers(),
             secrets::waiting(self, reading, changes.first()),
             uses::awaited(self),
-            users::trial(self),
+            users::trial(self, reading.state == State::Failing),
         ];
         let shown = self.rollback().filter(|_| reading.about == About::Rejected);
         let of_values = self

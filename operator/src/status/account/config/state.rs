@@ -29,10 +29,8 @@ pub(super) fn read(
     };
     let failing = |about, advice| Reading::new(State::Failing, about, cause, advice);
     let reading = match conditions.reason {
-        Reason::RolledBack => {
-            let advice = (facts.rollback()).map(|rollback| Advice::after(head, rollback));
-            pods.after_rollback(State::TakenBack, advice)
-        }
+        // The next step depends on the sources of the change, which the history knows.
+        Reason::RolledBack => pods.after_rollback(State::TakenBack, None),
         Reason::RestartFailed => pods.after_rollback(State::Failing, Some(Advice::DeleteLeftovers)),
         Reason::Rejected => failing(About::Current, Advice::Correct).quoting(Some(
             "there is no earlier revision to roll back to".to_owned(),
@@ -60,7 +58,12 @@ pub(super) fn read(
             let advice = match facts.progress {
                 Some(progress) if progress.is_held => Some(pods.inspection()),
                 Some(progress) if progress.total == 0 && !facts.is_baking() => {
-                    Some(Advice::StartPods)
+                    // A canary that fails may stop reporting, and nobody should skip its trial.
+                    Some(if troubles.count() > 0 {
+                        pods.inspection()
+                    } else {
+                        Advice::StartPods
+                    })
                 }
                 _ => None,
             };

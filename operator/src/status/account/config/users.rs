@@ -150,8 +150,9 @@ fn reported(user: &DistributedConfig, layer: &Layer, revision: Option<i64>) -> O
     )
 }
 
-/// Says so if waiting users get no trial, or if it goes on beyond a bake time.
-pub(super) fn trial(facts: &Facts<'_>) -> Option<String> {
+/// Says so if waiting users get no trial, or if it goes on beyond a bake time. Nobody is invited
+/// to skip a trial in which pods fail.
+pub(super) fn trial(facts: &Facts<'_>, is_failing: bool) -> Option<String> {
     let head = facts.head().filter(|_| facts.is_awaited)?;
     if !passed::has_trial(&rollout_of(&facts.config.spec)) {
         return Some(
@@ -161,11 +162,12 @@ pub(super) fn trial(facts: &Facts<'_>) -> Option<String> {
         );
     }
     (passed::is_open(head) && !facts.is_baking()).then(|| {
+        let skip = format!("; {} skips that", facts.command("promote --force"));
         format!(
             "users with waitForRollout get revision {} when the pods of this config have been \
-             well with it for the bake time; {} skips that",
+             well with it for the bake time{}",
             head.revision,
-            facts.command("promote --force")
+            if is_failing { "" } else { &skip }
         )
     })
 }
