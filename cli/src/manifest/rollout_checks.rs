@@ -23,16 +23,6 @@ pub fn of(object: &Object, config: &DistributedConfig, beside: &[&Template<'_>])
             "restarted pods do not report, so only spec.selector lets their crashes take a change back: add one",
         );
     }
-    if spec.rollout.as_ref().is_some_and(|rollout| {
-        rollout.strategy == Strategy::Canary
-            && !rollout.steps.is_empty()
-            && rollout.health_gate().is_none()
-    }) {
-        warn(
-            &["spec", "rollout", "steps"],
-            "a Canary with its own steps goes on when its pods crash or lose their readiness: add the gate {name: ready, podsReady: {}}",
-        );
-    }
     if let Some(rollout) = &spec.rollout {
         for doubt in rollout.doubts() {
             let field: Vec<&str> = doubt.path.iter().map(String::as_str).collect();

@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::BTreeSet, sync::Arc, time::Duration};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_crds::{
-    Cause, CertificateStatus, DistributedConfig,
+    Cause, CertificateStatus, DistributedConfig, Rollout,
     head::{BundleFile, Head},
 };
 use quorate_resolve::{
@@ -174,8 +174,12 @@ impl Inspection<'_> {
             return Ok(None);
         };
         let known = self.operator.store.surveys.get(hash);
+        // A doubt about the rollout says nothing about the content.
+        let doubts = self.config.spec.rollout.iter().flat_map(Rollout::doubts);
+        let doubts: Vec<_> = doubts.map(|doubt| doubt.to_string()).collect();
         let is_clear = (self.config.status.as_ref()).is_some_and(|status| {
-            status.warnings.is_empty() && status.revision == Some(head.revision)
+            status.warnings.iter().all(|one| doubts.contains(one))
+                && status.revision == Some(head.revision)
         });
         let entry = snapshot.log.iter().rfind(|(_, entry)| entry.hash == *hash);
         let Some((revision, _)) = entry.filter(|_| known.is_none() && !is_clear) else {
