@@ -13,7 +13,8 @@ use quorate_crds::{
 use sha2::{Digest, Sha256};
 
 use super::{
-    ACCESS_CONDITION, ConditionSet, MAX_MESSAGE_BYTES, account, health, microseconds, truncated,
+    ACCESS_CONDITION, ConditionSet, MAX_MESSAGE_BYTES, account, health, microseconds,
+    shown_condition, truncated,
 };
 use crate::{
     Reason,
@@ -226,16 +227,11 @@ pub fn restart_events(
             format!("revision {revision}{cause}: {workload} {text}")
         };
         let step = &format!("{reason} {uid} {}", remapped.unwrap_or_default());
-        Some(
-            Draft {
-                revision: *revision,
-                type_,
-                reason,
-                note,
-                step,
-            }
-            .build(config, now),
-        )
+        let draft = Draft {
+            type_,
+            ..Draft::normal(*revision, reason, note)
+        };
+        Some(draft.of_step(step).build(config, now))
     };
     restarts.iter().filter(is_new).filter_map(event).collect()
 }
@@ -248,10 +244,7 @@ pub fn condition_warning(
     snapshot: Option<&HeadSnapshot>,
     now: Timestamp,
 ) -> Option<Event> {
-    let before = config
-        .status
-        .as_ref()
-        .and_then(|status| status.conditions.iter().find(|c| c.type_ == "Ready"));
+    let before = shown_condition(config, "Ready");
     let (reason, message) = (
         conditions.reason.as_str(),
         truncated(&conditions.message, MAX_MESSAGE_BYTES),
@@ -285,11 +278,8 @@ pub fn condition_warning(
     }
     let generation = config.metadata.generation.unwrap_or_default();
     let step = format!("{reason}\n{generation}\n{identity}");
-    Some(
-        Draft::warning(revision, reason, &message)
-            .of_step(&step)
-            .build(config, now),
-    )
+    let draft = Draft::warning(revision, reason, &message).of_step(&step);
+    Some(draft.build(config, now))
 }
 
 /// The warning about unhealthy pods, once for each revision and reason.
@@ -301,8 +291,8 @@ pub fn health_warning(
     now: Timestamp,
 ) -> Option<Event> {
     let (reason, message) = health::Troubles::of(head, inputs).condition()?;
-    let mut shown = config.status.iter().flat_map(|status| &status.conditions);
-    let is_shown = shown.any(|c| c.type_ == health::CONDITION && c.reason == reason.as_str());
+    let is_shown =
+        shown_condition(config, health::CONDITION).is_some_and(|c| c.reason == reason.as_str());
     (!is_shown).then(|| Draft::warning(head.revision, reason.as_str(), &message).build(config, now))
 }
 
@@ -313,12 +303,7 @@ pub fn access_warning(
     access: &AccessStatus,
     now: Timestamp,
 ) -> Option<Event> {
-    let before = config.status.as_ref().and_then(|status| {
-        status
-            .conditions
-            .iter()
-            .find(|c| c.type_ == ACCESS_CONDITION)
-    });
+    let before = shown_condition(config, ACCESS_CONDITION);
     let (reason, message) = (
         access.reason.as_str(),
         truncated(&access.message, MAX_MESSAGE_BYTES),
@@ -329,11 +314,8 @@ pub fn access_warning(
     }
     let generation = config.metadata.generation.unwrap_or_default();
     let step = format!("{reason}\n{generation}\n{message}");
-    Some(
-        Draft::warning(0, reason, &message)
-            .of_step(&step)
-            .build(config, now),
-    )
+    let draft = Draft::warning(0, reason, &message).of_step(&step);
+    Some(draft.build(config, now))
 }
 
 /// The warning that the published revision is not in the log, once for each revision and reason.

@@ -86,7 +86,7 @@ impl Findings {
             gate_trial: self.gate_trial.clone(),
             ..new.or_else(|| config.status.clone())?
         };
-        super::waiting::update(&mut status, &self.lacking, config.metadata.generation, now);
+        super::waiting::update(&mut status, &self.lacking, config, now);
         (Some(&status) != config.status.as_ref()).then_some(status)
     }
 }

@@ -131,6 +131,37 @@ fn candidate_status(
     }
 }
 
+/// The account that a config's status shows.
+fn shown_account(config: &DistributedConfig) -> Option<&Account> {
+    config.status.as_ref()?.account.as_deref()
+}
+
+/// The condition of this type that a config's status shows.
+fn shown_condition<'a>(config: &'a DistributedConfig, type_: &str) -> Option<&'a Condition> {
+    let all = &config.status.as_ref()?.conditions;
+    all.iter().find(|one| one.type_ == type_)
+}
+
+/// A condition as the API stores it. It keeps its transition time until its status changes.
+fn stored_condition(
+    (config, now): (&DistributedConfig, Timestamp),
+    (type_, holds): (&str, Option<bool>),
+    reason: Reason,
+    message: &str,
+) -> Condition {
+    let status = holds.map_or("Unknown", |holds| if holds { "True" } else { "False" });
+    let before = shown_condition(config, type_).filter(|before| before.status == status);
+    let since = before.map_or(whole_seconds(now), |before| before.last_transition_time.0);
+    Condition {
+        type_: type_.to_owned(),
+        status: status.to_owned(),
+        reason: reason.as_str().to_owned(),
+        message: truncated(message, MAX_MESSAGE_BYTES),
+        observed_generation: config.metadata.generation,
+        last_transition_time: Time(since),
+    }
+}
+
 fn count(number: usize) -> i32 {
     i32::try_from(number).unwrap_or(i32::MAX)
 }
@@ -235,30 +266,10 @@ fn history(
     kept.take(MAX_HISTORY).map(entry).collect()
 }
 
-/// The conditions as the API stores them. Each keeps its transition time until its status changes.
+/// The conditions of a status, except those that [`Findings`] add.
 fn condition_list(config: &DistributedConfig, inputs: &StatusInputs<'_>) -> Vec<Condition> {
-    let old = config.status.as_ref().map(|status| &status.conditions);
     let condition = |type_: &str, holds: Option<bool>, reason: Reason, message: &str| {
-        let status = match holds {
-            Some(true) => "True",
-            Some(false) => "False",
-            None => "Unknown",
-        };
-        let before = old
-            .into_iter()
-            .flatten()
-            .find(|c| c.type_ == type_ && c.status == status);
-        Condition {
-            type_: type_.to_owned(),
-            status: status.to_owned(),
-            reason: reason.as_str().to_owned(),
-            message: truncated(message, MAX_MESSAGE_BYTES),
-            observed_generation: config.metadata.generation,
-            last_transition_time: before.map_or_else(
-                || Time(whole_seconds(inputs.now)),
-                |c| c.last_transition_time.clone(),
-            ),
-        }
+        stored_condition((config, inputs.now), (type_, holds), reason, message)
     };
     let ConditionSet {
         ready,
@@ -274,31 +285,18 @@ fn condition_list(config: &DistributedConfig, inputs: &StatusInputs<'_>) -> Vec<
         ("Stalled", Some(*stalled)),
     ];
     let of_run = of_run.map(|(type_, holds)| condition(type_, holds, *reason, message));
-    let of_access = inputs.access.map(|access| {
-        condition(
-            ACCESS_CONDITION,
-            Some(access.granted),
-            access.reason,
-            &access.message,
-        )
-    });
+    let of_access = (inputs.access)
+        .map(|of| condition(ACCESS_CONDITION, Some(of.granted), of.reason, &of.message));
     // What a failed run could not find out stays as it was.
     let kept = |type_: &str| {
-        let old = old.filter(|_| inputs.snapshot.is_none())?;
-        old.iter().find(|c| c.type_ == type_).cloned()
+        let has_failed = inputs.snapshot.is_none();
+        has_failed.then(|| shown_condition(config, type_).cloned())?
     };
     let of_access = of_access.or_else(|| config.spec.access.as_ref().and(kept(ACCESS_CONDITION)));
     let of_archive = inputs
         .snapshot
         .and_then(|snapshot| snapshot.archive_failure.as_ref())
-        .map(|failure| {
-            condition(
-                ARCHIVE_CONDITION,
-                Some(false),
-                failure.reason,
-                &failure.message,
-            )
-        })
+        .map(|of| condition(ARCHIVE_CONDITION, Some(false), of.reason, &of.message))
         .or_else(|| kept(ARCHIVE_CONDITION));
     let published = inputs.snapshot.and_then(HeadSnapshot::published);
     let delivered = inputs
@@ -326,18 +324,15 @@ fn condition_list(config: &DistributedConfig, inputs: &StatusInputs<'_>) -> Vec<
         .and_then(|(head, pods)| health::Troubles::of(head, pods).condition())
         .map(|(reason, message)| condition(health::CONDITION, Some(false), reason, &message))
         .or_else(|| kept(health::CONDITION));
+    let shown = config.status.iter().flat_map(|status| &status.conditions);
+    let of_findings = shown.filter(|one| waiting::is_own(one)).cloned();
     of_run
         .into_iter()
         .chain(of_access)
         .chain(of_archive)
         .chain(of_delivery)
         .chain(of_health)
-        .chain(
-            old.into_iter()
-                .flatten()
-                .filter(|one| waiting::is_own(one))
-                .cloned(),
-        )
+        .chain(of_findings)
         .collect()
 }
 
@@ -537,7 +532,10 @@ mod tests {
     #[test]
     fn each_pause_has_one_event() {
         let names = |config: &DistributedConfig, since: i64, now: i64| {
-            let mut head = Head::next(None, 1, Bundle::default(), at(0));
+            let mut snapshot = snapshot(1..=1);
+            let ObservedHead::Owned(PublishedHead { head, .. }) = &mut snapshot.observed else {
+                panic!("the snapshot has no head");
+            };
             head.rollout_state.rollout = Some(ActiveRollout {
                 proposal: quorate_crds::ContentRef {
                     uid: "c".into(),
@@ -550,23 +548,6 @@ mod tests {
                 inputs: None,
                 paused: true,
             });
-            let snapshot = HeadSnapshot {
-                config_uid: "u1".into(),
-                observed: ObservedHead::Owned(PublishedHead {
-                    version: Version {
-                        uid: "head".into(),
-                        resource_version: "1".into(),
-                    },
-                    head,
-                    provenance: [0; 32],
-                }),
-                view: quorate_crds::Cause::default(),
-                candidate: ObservedCandidate::Absent,
-                log: crate::store::Log::new(),
-                archive_failure: None,
-                highest: 2,
-                assessment: None,
-            };
             rollout_events(config, &snapshot, None, at(now))
                 .into_iter()
                 .filter(|event| event.reason.as_deref() == Some("Paused"))

@@ -2,10 +2,10 @@
 //! they exist only while they are False.
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
-use quorate_crds::{CertificateStatus, DistributedConfigStatus};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use quorate_crds::{CertificateStatus, DistributedConfig, DistributedConfigStatus};
 
-use super::{LackingSource, MAX_MESSAGE_BYTES, truncated, whole_seconds};
+use super::{LackingSource, stored_condition};
 use crate::Reason;
 
 /// The type of the condition about sources that wait.
@@ -23,38 +23,20 @@ pub(super) fn is_own(condition: &Condition) -> bool {
 pub(super) fn update(
     status: &mut DistributedConfigStatus,
     lacking: &[LackingSource],
-    generation: Option<i64>,
+    config: &DistributedConfig,
     now: Timestamp,
 ) {
-    let old: Vec<_> = status
-        .conditions
-        .extract_if(.., |one| is_own(one))
-        .collect();
-    let all = [
-        (
-            SOURCES_CONDITION,
-            Reason::ChangesWaiting,
-            of_sources(status, lacking),
-        ),
-        (
-            CERTIFICATES_CONDITION,
-            Reason::RenewalNeeded,
-            of_certificates(&status.certificates),
-        ),
-    ];
-    for (type_, reason, message) in all {
-        let before = old.iter().find(|one| one.type_ == type_);
-        status.conditions.extend(message.map(|message| Condition {
-            type_: type_.to_owned(),
-            status: "False".to_owned(),
-            reason: reason.as_str().to_owned(),
-            message: truncated(&message, MAX_MESSAGE_BYTES),
-            observed_generation: generation,
-            last_transition_time: before.map_or_else(
-                || Time(whole_seconds(now)),
-                |old| old.last_transition_time.clone(),
-            ),
-        }));
+    status.conditions.retain(|one| !is_own(one));
+    let (sources, certificates) = (
+        of_sources(status, lacking),
+        of_certificates(&status.certificates),
+    );
+    for (type_, reason, message) in [
+        (SOURCES_CONDITION, Reason::ChangesWaiting, sources),
+        (CERTIFICATES_CONDITION, Reason::RenewalNeeded, certificates),
+    ] {
+        let unmet = |text| stored_condition((config, now), (type_, Some(false)), reason, text);
+        status.conditions.extend(message.as_deref().map(unmet));
     }
 }
 

@@ -335,40 +335,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_blame_advises_a_correction() {
-        for (cause, advice) in [
-            (RollbackCause::NeverWorked, Advice::Correct),
-            (RollbackCause::Gate, Advice::Correct),
-            (RollbackCause::VotedDown, Advice::Correct),
-            (RollbackCause::Aborted, Advice::FinishUndo),
-            (RollbackCause::SharedOutage, Advice::FindOutage),
-            (RollbackCause::Deadline, Advice::FindDelay),
-        ] {
-            let at = Timestamp::UNIX_EPOCH;
-            let entry = json!({"revision": 2, "hash": "sha256:1", "reason": "why", "at": at});
-            let rejected = json!({"rollback": entry, "standing": "Final", "cause": cause});
-            let mut head = Head::next(None, 3, Bundle::default(), at);
-            (head.rollout_state.health.rejected).push(from_value(rejected).unwrap());
-            assert_eq!(Advice::after(&head, &from_value(entry).unwrap()), advice);
-        }
-    }
-
-    #[test]
-    fn retry_is_named_if_the_change_may_work_later() {
-        use RollbackCause::{Crashed, Deadline, Gate, Rejected, SharedOutage, Unready};
+    fn only_blame_advises_a_correction_and_only_doubt_a_retry() {
+        use RollbackCause as Cause;
         let config = json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": {}});
         let (config, at) = (from_value(config).unwrap(), Timestamp::UNIX_EPOCH);
         #[rustfmt::skip]
         let cases = [
-            (Crashed, "configmap/a", None, "which is still in configmap/a"),
-            (Gate, "configmap/a", None, "retry web -n shop` if an outage was the cause"),
-            (Unready, "configmap/a", None, "retry web -n shop` if an outage was the cause"),
-            (Deadline, "configmap/a", None, "retry web -n shop`"),
-            (SharedOutage, "configmap/a", None, "retry web -n shop` when the outage is over"),
-            (Rejected, "secret/a", None, "retry web -n shop` when the Secret's new value is valid"),
-            (Rejected, "secret/a", Some(at), "is valid; the change is also tried again by itself"),
+            (Cause::Crashed, "configmap/a", None, "correct", "which is still in configmap/a"),
+            (Cause::VotedDown, "configmap/a", None, "correct", "which is still in configmap/a"),
+            (Cause::Gate, "configmap/a", None, "correct", "` if an outage was the cause"),
+            (Cause::Unready, "configmap/a", None, "correct", "` if an outage was the cause"),
+            (Cause::NeverWorked, "configmap/a", None, "correct", "` if an outage was the cause"),
+            (Cause::Aborted, "secret/a", None, "undo it", "retry web -n shop`"),
+            (Cause::Deadline, "configmap/a", None, "find out", "retry web -n shop`"),
+            (Cause::SharedOutage, "configmap/a", None, "look for", "` when the outage is over"),
+            (Cause::Rejected, "secret/a", None, "correct", "` when the Secret's new value is valid"),
+            (Cause::Rejected, "secret/a", Some(at), "correct", "the change is also tried again by itself"),
         ];
-        for (cause, source, retry_at, end) in cases {
+        for (cause, source, retry_at, start, end) in cases {
             let entry = json!({"revision": 2, "hash": "sha256:1", "reason": "why", "at": at});
             let rejected = json!({"rollback": entry, "standing": "Final", "cause": cause, "retryAt": retry_at});
             let mut head = Head::next(None, 3, Bundle::default(), at);
@@ -376,7 +360,7 @@ mod tests {
             let change = json!({"time": at, "outcome": "TakenBack", "sources": [{"name": source}]});
             let (change, entry) = (from_value(change).unwrap(), from_value(entry).unwrap());
             let next = after_rollback(&config, Some(&change), (&head, &entry));
-            assert!(next.ends_with(end), "{next}");
+            assert!(next.starts_with(start) && next.ends_with(end), "{next}");
         }
     }
 }

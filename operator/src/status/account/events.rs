@@ -9,7 +9,7 @@ use quorate_crds::{
 use super::{Told, advice::after_rollback, history::revision_of, was_taken_back, with_next_step};
 use crate::{
     Reason,
-    status::{events::Draft, rollbacks},
+    status::{events::Draft, rollbacks, shown_account},
 };
 
 /// The event for a state that the status does not show yet. A warning is about the config, and is
@@ -22,21 +22,15 @@ pub fn state_event(
 ) -> Option<Event> {
     let (account, conditions) = (&told.account, &told.conditions);
     let message = &conditions.message;
-    let shown = config
-        .status
-        .as_ref()
-        .and_then(|status| status.account.as_deref());
+    let shown = shown_account(config);
     if shown.is_some_and(|shown| occasion(shown) == occasion(account)) {
         return None;
     }
     let step = format!("{} {}", occasion(account), conditions.reason);
     let outcome = account.change.as_ref().map(|change| change.outcome);
     let normal = |reason, note: &str| {
-        Some(
-            Draft::normal(0, reason, note)
-                .of_step(&step)
-                .about(workload?, now),
-        )
+        let draft = Draft::normal(0, reason, note).of_step(&step);
+        Some(draft.about(workload?, now))
     };
     let reason = match account.state {
         WorkloadState::Trying => return normal("Restarting", message),
@@ -57,17 +51,14 @@ pub fn state_event(
         // The config is ready, so `PodsHealthy` has the event, or a person has asked for this.
         _ => return None,
     };
-    Some(
-        Draft::warning(0, reason.as_str(), message)
-            .of_step(&step)
-            .build(config, now),
-    )
+    let draft = Draft::warning(0, reason.as_str(), message).of_step(&step);
+    Some(draft.build(config, now))
 }
 
 /// The warning that a pin keeps a later change away. The conditions do not show that.
 #[must_use]
 pub fn pin_warning(config: &DistributedConfig, told: &Told, now: Timestamp) -> Option<Event> {
-    let shown = (config.status.as_ref()).and_then(|status| status.account.as_deref());
+    let shown = shown_account(config);
     let step = occasion(&told.account);
     let is_held = told.account.has_change_behind_pin() && told.account.state == WorkloadState::Held;
     let draft = Draft::warning(0, Reason::Pinned.as_str(), &told.conditions.message).of_step(&step);

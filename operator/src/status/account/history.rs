@@ -2,10 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_crds::{ChangeOutcome as Outcome, ChangedSource, RolledBack, WorkloadChange};
 use quorate_resolve::workload::Source;
 
-use crate::{compat::reasons::before_next_try, status::truncated};
+use crate::{
+    compat::reasons::before_next_try,
+    status::{truncated, whole_seconds},
+};
 
 /// The most sources of a change, and the most keys of each.
 pub(super) const MAX_NAMES: usize = 8;
@@ -20,6 +25,26 @@ pub fn changed_source(source: &Source, keys: &BTreeSet<String>) -> ChangedSource
         name: source.to_string(),
         layer: None,
         keys: keys.iter().take(MAX_NAMES).cloned().collect(),
+    }
+}
+
+/// A change that has reached no pod yet.
+pub(super) fn waiting(
+    time: Timestamp,
+    by: Option<String>,
+    sources: Vec<ChangedSource>,
+) -> WorkloadChange {
+    WorkloadChange {
+        time: Time(whole_seconds(time)),
+        by,
+        fields: Vec::new(),
+        sources,
+        outcome: Outcome::Waiting,
+        earlier_outcomes: Vec::new(),
+        cause: None,
+        witness: None,
+        from: None,
+        to: None,
     }
 }
 

@@ -37,7 +37,7 @@ pub use self::{
     events::{occasion, pin_warning, routine_note, state_event, taken_back},
     history::changed_source,
 };
-use super::{ConditionSet, MAX_MESSAGE_BYTES, truncated, whole_seconds};
+use super::{ConditionSet, MAX_MESSAGE_BYTES, shown_account, truncated, whole_seconds};
 use crate::{Reason, decide::facts::RolloutInputs};
 
 /// The limit for a cause or a note, in bytes.
@@ -239,7 +239,7 @@ pub fn without_verdict(
     let cause = truncated(&conditions.message, MAX_TEXT_BYTES);
     let reading = Reading::new(state, About::Pods, &cause, advice);
     // A run that fails at its end has left an account in between, which nobody has seen.
-    let shown = (config.status.as_ref()).and_then(|status| status.account.as_deref());
+    let shown = shown_account(config);
     let builder = Builder {
         config,
         conditions,

@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use quorate_crds::{ChangeOutcome, ChangedSource, DistributedConfig, WorkloadChange};
+use quorate_crds::{ChangedSource, DistributedConfig, WorkloadChange};
 use quorate_resolve::{
     SourceKind, SourceRef,
     difference::{ChangedKeys, Origins},
@@ -13,7 +11,10 @@ use quorate_resolve::{
 use super::Facts;
 use crate::{
     Key,
-    status::{account::history::MAX_NAMES, truncated, whole_seconds},
+    status::{
+        account::history::{MAX_NAMES, waiting},
+        truncated,
+    },
     store::{LastWrite, SourceChange, config_ref, versioned},
 };
 
@@ -84,22 +85,6 @@ pub(super) fn describe(
 fn first_keys(keys: &BTreeSet<String>) -> Vec<String> {
     let first = keys.iter().take(MAX_NAMES);
     first.map(|key| truncated(key, MAX_KEY_BYTES)).collect()
-}
-
-/// A change that has reached no pod yet.
-fn waiting(time: Timestamp, by: Option<String>, sources: Vec<ChangedSource>) -> WorkloadChange {
-    WorkloadChange {
-        time: Time(whole_seconds(time)),
-        by,
-        fields: Vec::new(),
-        sources,
-        outcome: ChangeOutcome::Waiting,
-        earlier_outcomes: Vec::new(),
-        cause: None,
-        witness: None,
-        from: None,
-        to: None,
-    }
 }
 
 /// The config itself and the objects that it reads, each with its name among the versions.

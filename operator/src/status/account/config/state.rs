@@ -28,7 +28,14 @@ pub(super) fn read(
         troubles,
     };
     let failing = |about, advice| Reading::new(State::Failing, about, cause, advice);
-    let reading = match conditions.reason {
+    // The progress of a vote quotes the pods that reject, and that of a canary step those that fail
+    // to reload. A trial that is held waits for neither.
+    let is_held = facts.progress.is_some_and(|progress| progress.is_held);
+    let tried = |state, cause: &str, advice: Option<Advice>| {
+        let plain = (!is_held).then(|| "its rollout has not ended".to_owned());
+        Reading::new(state, About::Tried, cause, advice).quoting(plain)
+    };
+    match conditions.reason {
         // The next step depends on the sources of the change, which the history knows.
         Reason::RolledBack => pods.after_rollback(State::TakenBack, None),
         Reason::RestartFailed => pods.after_rollback(State::Failing, Some(Advice::DeleteLeftovers)),
@@ -50,24 +57,17 @@ pub(super) fn read(
                 .unwell()
                 .unwrap_or_else(|| failing(About::Pods, pods.inspection())),
         },
-        Reason::RolloutPaused => Reading::new(State::Waiting, About::Tried, "", Advice::Resume),
-        Reason::RolloutStarved => {
-            Reading::new(State::Trying, About::Tried, cause, Advice::LetRolloutsEnd)
-        }
+        Reason::RolloutPaused => tried(State::Waiting, "", Some(Advice::Resume)),
+        Reason::RolloutStarved => tried(State::Trying, cause, Some(Advice::LetRolloutsEnd)),
         Reason::RolloutProgressing if facts.snapshot.is_active() => {
-            let advice = match facts.progress {
-                Some(progress) if progress.is_held => Some(pods.inspection()),
-                Some(progress) if progress.total == 0 && !facts.is_baking() => {
-                    // A canary that fails may stop reporting, and nobody should skip its trial.
-                    Some(if troubles.count() > 0 {
-                        pods.inspection()
-                    } else {
-                        Advice::StartPods
-                    })
-                }
-                _ => None,
+            let lacks_pods = !facts.is_baking() && facts.progress.is_some_and(|of| of.total == 0);
+            // A canary that fails may stop reporting, and nobody should skip its trial.
+            let advice = if is_held || lacks_pods && troubles.count() > 0 {
+                Some(pods.inspection())
+            } else {
+                lacks_pods.then_some(Advice::StartPods)
             };
-            Reading::new(State::Trying, About::Tried, "", advice)
+            tried(State::Trying, "", advice)
         }
         Reason::Published | Reason::Pinned | Reason::Suspended => {
             match (withheld(facts, pin), pods.unwell()) {
@@ -81,14 +81,7 @@ pub(super) fn read(
             Some(unwell) => unwell.and(cause.clone()),
             None => undelivered(facts),
         },
-    };
-    // The progress of a vote quotes the pods that reject, and that of a canary step those that fail
-    // to reload. A trial that is held waits for neither.
-    let is_held = facts.progress.is_some_and(|progress| progress.is_held);
-    if reading.about == About::Tried && !is_held {
-        return reading.quoting(Some("its rollout has not ended".to_owned()));
     }
-    reading
 }
 
 /// What was written cannot become the files of any pod.
@@ -120,22 +113,13 @@ fn withheld(facts: &Facts<'_>, pin: Option<&PinEffect>) -> Option<Reading> {
     if facts.config.spec.suspend {
         return Some(undelivered(facts));
     }
-    let PinEffect {
-        revision,
-        holds_change,
-        ..
-    } = pin?;
-    let cause = format!("a user has pinned the config to revision {revision}");
-    Some(if *holds_change {
+    let cause = format!("a user has pinned the config to revision {}", pin?.revision);
+    let lacking = |state, cause: &str, advice| Reading::new(state, About::Lacking, cause, advice);
+    Some(if pin?.holds_change {
         let cause = format!("{cause}, and this change was written after that");
-        Reading::new(State::Held, About::Lacking, &cause, Advice::Unpin)
+        lacking(State::Held, &cause, Advice::Unpin)
     } else {
-        Reading::new(
-            State::TakenBack,
-            About::Lacking,
-            &cause,
-            Advice::CorrectAndUnpin,
-        )
+        lacking(State::TakenBack, &cause, Advice::CorrectAndUnpin)
     })
 }
 
@@ -171,10 +155,8 @@ impl Pods<'_> {
     }
 
     fn after_rollback(&self, state: State, advice: Option<Advice>) -> Reading {
-        let Facts {
-            config, conditions, ..
-        } = self.facts;
-        let reading = Reading::new(state, About::Rejected, &conditions.message, advice);
+        let (config, cause) = (self.facts.config, &self.facts.conditions.message);
+        let reading = Reading::new(state, About::Rejected, cause, advice);
         match self.facts.rollback() {
             Some(rollback) => reading.after(config, self.head, rollback),
             None => reading.quoting(without_output(config, RollbackCause::Unknown)),
@@ -224,37 +206,28 @@ impl Pods<'_> {
         let awaits_person = restarts.any(|restart| restart.state == RestartState::Paused);
         let has_older_pins = facts.delivery.delivery.restarts.is_empty()
             && (facts.inputs.staying_pinned()).any(|pinned| !pinned.has(self.head));
-        let (state, cause, advice) = match (open, self.readers.first_stuck()) {
+        let waiting = |cause: &str, advice| Reading::new(on_its_way, About::Current, cause, advice);
+        match (open, self.readers.first_stuck()) {
             (Some((Reason::RestartFailed, cause)), _) => {
-                (State::Failing, cause, Some(self.inspection()))
+                Reading::new(State::Failing, About::Current, &cause, self.inspection())
             }
-            (Some((Reason::OutputPending | Reason::Restarting, cause)), _) => (
-                on_its_way,
-                cause,
-                awaits_person.then_some(Advice::ReplacePods),
-            ),
-            (Some((_, cause)), _) => (State::Held, cause, Some(Advice::ClearObstacle)),
+            (Some((Reason::OutputPending | Reason::Restarting, cause)), _) => {
+                waiting(&cause, awaits_person.then_some(Advice::ReplacePods))
+            }
+            (Some((_, cause)), _) => {
+                Reading::new(State::Held, About::Current, &cause, Advice::ClearObstacle)
+            }
             (None, Some((pod, cause))) => {
-                let advice = Advice::ReadSidecarLog(pod.name.clone());
-                return Reading::new(on_its_way, About::Current, &cause, advice)
-                    .quoting(Some(format!("{} lacks them", pod.name)));
+                waiting(&cause, Some(Advice::ReadSidecarLog(pod.name.clone())))
+                    .quoting(Some(format!("{} lacks them", pod.name)))
             }
             (None, None) if let Some(cause) = self.readers.without_access() => {
-                let mut waiting = facts.inputs.without_access.iter();
-                let lacks_access = waiting.any(|pod| pod.remedy.is_some());
-                (
-                    on_its_way,
-                    cause,
-                    lacks_access.then_some(Advice::GrantAccess),
-                )
+                let mut pods = facts.inputs.without_access.iter();
+                let lacks_access = pods.any(|pod| pod.remedy.is_some());
+                waiting(&cause, lacks_access.then_some(Advice::GrantAccess))
             }
-            (None, None) if self.readers.are_up_to_date() => (State::Stable, String::new(), None),
-            (None, None) => (
-                on_its_way,
-                String::new(),
-                has_older_pins.then_some(Advice::RaisePins),
-            ),
-        };
-        Reading::new(state, About::Current, &cause, advice)
+            _ if self.readers.are_up_to_date() => Reading::plain(State::Stable, About::Current),
+            _ => waiting("", has_older_pins.then_some(Advice::RaisePins)),
+        }
     }
 }

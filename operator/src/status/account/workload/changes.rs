@@ -23,7 +23,7 @@ use crate::{
         LackingSource,
         account::{
             About, Reading,
-            history::{MAX_NAMES, conclude, revision_of, roll_back},
+            history::{MAX_NAMES, conclude, revision_of, roll_back, waiting},
         },
         whole_seconds,
     },
@@ -233,17 +233,10 @@ impl<'a> Changes<'a> {
             .map(|lacking| lacking.since)
             .max()
             .unwrap_or(self.facts.inputs.now);
+        let by = write.map(|write| write.tool.to_string());
         WorkloadChange {
-            time: Time(whole_seconds(write.map_or(seen_at, |write| write.at))),
-            by: write.map(|write| write.tool.to_string()),
-            fields: Vec::new(),
-            sources,
             outcome,
-            earlier_outcomes: Vec::new(),
-            cause: None,
-            witness: None,
-            from: None,
-            to: None,
+            ..waiting(write.map_or(seen_at, |write| write.at), by, sources)
         }
     }
 

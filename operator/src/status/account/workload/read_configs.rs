@@ -9,7 +9,7 @@ use crate::{
     decide::rollout_of,
     status::{
         account::{Advice, MAX_TEXT_BYTES, Reading},
-        truncated,
+        shown_account, truncated,
     },
 };
 
@@ -23,7 +23,7 @@ pub struct Neighbour {
 
 impl Neighbour {
     fn account(&self) -> Option<&Account> {
-        account_of(self.config.as_deref()?)
+        shown_account(self.config.as_deref()?)
     }
 
     pub(super) fn describe(&self) -> ReadConfig {
@@ -39,14 +39,10 @@ impl Neighbour {
     }
 }
 
-fn account_of(config: &DistributedConfig) -> Option<&Account> {
-    config.status.as_ref()?.account.as_deref()
-}
-
 /// What the account of a workload says of a config that its sidecars read.
 #[must_use]
 pub fn news_for_readers(config: &DistributedConfig) -> String {
-    let account = account_of(config);
+    let account = shown_account(config);
     let mut news = account
         .map_or("state unknown", |account| &account.summary)
         .to_owned();

@@ -209,17 +209,13 @@ fn unwell(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Reading {
         || "the workload has not become available in time".to_owned(),
         |(_, troubles)| troubles,
     );
+    let failing = |about, advice| Reading::new(State::Failing, about, &cause, advice);
     let reading = if is_about_current_suspect {
-        Reading::new(
-            State::Failing,
-            About::Current,
-            &cause,
-            Advice::SuspectRelease,
-        )
+        failing(About::Current, Advice::SuspectRelease)
     } else if pods::half_serve(facts) && inputs.staying_pinned().all(|pinned| pinned.is_current) {
         Reading::new(State::Waiting, About::Pods, &cause, inspection(facts)).with(Detail::Degraded)
     } else {
-        Reading::new(State::Failing, About::Pods, &cause, inspection(facts))
+        failing(About::Pods, inspection(facts))
     };
     with_waiting_pod(facts, reading.quoting(troubles.without_output))
 }
