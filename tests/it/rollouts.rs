@@ -499,7 +499,7 @@ async fn impossible_rollouts_are_rejected_or_reported() {
     assert!(
         env.try_apply(&env.config("web", without))
             .unwrap_err()
-            .contains("need spec.selector")
+            .contains("needs spec.selector")
     );
 
     // The operator reports problems that the schema cannot detect, and keeps the published

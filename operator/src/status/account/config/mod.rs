@@ -300,8 +300,8 @@ impl Facts<'_> {
             is_paused_at_rest
                 .then(|| format!("rollouts are paused until {}", self.command("resume"))),
             is_ungated.then(|| {
-                "the config has no health gate; with spec.selector, rollout.bakeTime and a \
-                 podsReady gate, such a change is taken back by itself"
+                "the config has no health gate; with `rollout: {strategy: Canary}`, such a change \
+                 is rolled back by itself"
                     .to_owned()
             }),
             self.other_cluster(),

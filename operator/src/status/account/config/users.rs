@@ -157,7 +157,7 @@ pub(super) fn trial(facts: &Facts<'_>, is_failing: bool) -> Option<String> {
     if !passed::has_trial(&rollout_of(&facts.config.spec)) {
         return Some(
             "users with waitForRollout get each change at once, because this config has no trial; \
-             give it spec.selector, rollout.bakeTime and a podsReady gate"
+             give it `rollout: {strategy: Canary}`"
                 .to_owned(),
         );
     }

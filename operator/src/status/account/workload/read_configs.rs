@@ -57,7 +57,7 @@ pub fn news_for_readers(config: &DistributedConfig) -> String {
     let mut news = truncated(&news, MAX_TEXT_BYTES);
     if rollout_of(&config.spec).health_gate().is_none() {
         news += "; it has no health gate, so a change that breaks the pods stays: give it \
-            spec.selector, rollout.bakeTime and a podsReady gate";
+            `rollout: {strategy: Canary}`";
     }
     news
 }
