@@ -70,6 +70,13 @@ impl Container {
         }
     }
 
+    pub const fn run_mut(&mut self) -> Option<&mut Run> {
+        match &mut self.state {
+            State::Running(run) => Some(run),
+            _ => None,
+        }
+    }
+
     pub fn is_start_due(&self, now: Time) -> bool {
         self.run().is_none() && now >= self.due
     }

@@ -97,6 +97,7 @@ fn scenario() -> Scenario {
             start_seconds: 1,
             reloads: false,
         },
+        config: None,
         steps: Vec::new(),
     }
 }

@@ -84,6 +84,7 @@ impl Exception {
             }
             Self::NoPodToSpare => {
                 *violation == Violation::GoodChangeLost
+                    && scenario.config.is_none()
                     && !scenario.workload.can_spare_a_pod()
                     && outages(history).any(|outage| ends_with_a_rollback(history, &outage))
             }

@@ -4,11 +4,12 @@ use std::{
     net::Ipv4Addr,
     sync::{
         Arc, OnceLock,
-        atomic::{AtomicBool, AtomicU16, Ordering::Relaxed},
+        atomic::{AtomicU16, Ordering::Relaxed},
     },
 };
 
 use anyhow::Result;
+use parking_lot::Mutex;
 use quorate_harness::ports;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -18,6 +19,9 @@ use tokio::{
 
 /// The addresses of all pods.
 pub const NETWORK: &str = "127.77.0.0/16";
+pub const METRICS_PATH: &str = "/metrics";
+/// That is about twenty requests a second for each ready pod.
+const REQUESTS_PER_STEP: u64 = 5;
 
 /// The port of all pods, which no other process has.
 pub fn port() -> Result<u16> {
@@ -29,9 +33,36 @@ pub fn port() -> Result<u16> {
     Ok(*PORT.get_or_init(|| reserved))
 }
 
+/// What an endpoint answers.
+#[derive(Clone, Copy, Default)]
+struct Answers {
+    passes: bool,
+    served: u64,
+    failed: u64,
+}
+
+impl Answers {
+    fn response_to(self, request: &[u8]) -> String {
+        let (status, body) = if request.starts_with(format!("GET {METRICS_PATH} ").as_bytes()) {
+            let line = |code, count| format!("http_requests_total{{code=\"{code}\"}} {count}\n");
+            let (served, failed) = (line(200, self.served), line(500, self.failed));
+            (
+                "200 OK",
+                format!("# TYPE http_requests_total counter\n{served}{failed}"),
+            )
+        } else if self.passes {
+            ("200 OK", String::new())
+        } else {
+            ("500 Error", String::new())
+        };
+        let length = body.len();
+        format!("HTTP/1.1 {status}\r\ncontent-length: {length}\r\n\r\n{body}")
+    }
+}
+
 pub struct Endpoint {
     pub address: Ipv4Addr,
-    passes: Arc<AtomicBool>,
+    answers: Arc<Mutex<Answers>>,
     server: Option<JoinHandle<()>>,
 }
 
@@ -42,30 +73,26 @@ impl Endpoint {
         let [high, low] = NEXT.fetch_add(1, Relaxed).to_be_bytes();
         Self {
             address: Ipv4Addr::new(127, 77, high, low),
-            passes: Arc::default(),
+            answers: Arc::default(),
             server: None,
         }
     }
 
-    /// Answers each request with 200 from now on, or with 500.
+    /// Answers each request with 200 from now on, or with 500. Its metrics are always served.
     pub async fn answer(&mut self, passes: bool) -> Result<()> {
-        self.passes.store(passes, Relaxed);
+        self.answers.lock().passes = passes;
         if self.server.is_some() {
             return Ok(());
         }
-        let (listener, passes) = (
+        let (listener, answers) = (
             TcpListener::bind((self.address, port()?)).await?,
-            Arc::clone(&self.passes),
+            Arc::clone(&self.answers),
         );
         self.server = Some(tokio::spawn(async move {
             while let Ok((mut stream, _)) = listener.accept().await {
-                let status = if passes.load(Relaxed) {
-                    "200 OK"
-                } else {
-                    "500 Error"
-                };
-                let response = format!("HTTP/1.1 {status}\r\ncontent-length: 0\r\n\r\n");
-                if stream.read(&mut [0; 1024]).await.is_ok() {
+                let mut request = [0; 1024];
+                if stream.read(&mut request).await.is_ok() {
+                    let response = answers.lock().response_to(&request);
                     // The operator may have given up.
                     let _ = stream.write_all(response.as_bytes()).await;
                 }
@@ -73,10 +100,26 @@ impl Endpoint {
         }));
         Ok(())
     }
+
+    /// Counts the requests that users make in one step of the played kubelet.
+    pub fn count_requests(&self) {
+        let mut answers = self.answers.lock();
+        if answers.passes {
+            answers.served += REQUESTS_PER_STEP;
+        } else {
+            answers.failed += REQUESTS_PER_STEP;
+        }
+    }
+
+    /// Refuses connections and forgets the counts, as a process that has ended does.
+    pub fn close(&mut self) {
+        self.server.take().iter().for_each(JoinHandle::abort);
+        *self.answers.lock() = Answers::default();
+    }
 }
 
 impl Drop for Endpoint {
     fn drop(&mut self) {
-        self.server.iter().for_each(JoinHandle::abort);
+        self.close();
     }
 }

@@ -69,11 +69,13 @@ pub struct PodView {
     /// When the pod appeared. That tells a StatefulSet's pod from its successor.
     pub seen_at: Time,
     pub activity: Activity,
-    /// What the pod has read last.
+    /// What the pod has read last. Of a config, it is what the files hold while no process runs.
     pub content: Option<Content>,
     pub crashes: u32,
     pub image: String,
     pub defect: Option<Defect>,
+    /// Whether it reads a config, and fails each request although it is ready.
+    pub fails_requests: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -3,6 +3,7 @@
 
 mod api;
 mod audit;
+mod configs;
 mod container;
 mod crowd;
 mod draw;

@@ -6,16 +6,16 @@ use quorate_crds::names::{PROTECT, PROTECT_RELEASES};
 use serde_json::{Value, json};
 
 use crate::{
-    gate,
+    configs, gate,
     scenario::{
         Content, Defect, Delivery, Flaw, Gate, Kind, Scenario, SourceUse, Spelling, Strategy,
     },
-    time::{BAKE_TIME, FAILURE_THRESHOLD, PROBE_PERIOD, PROGRESS_DEADLINE, SETTLE_TIME},
+    time::{BAKE_TIME, FAILURE_THRESHOLD, PROBE_PERIOD, PROGRESS_DEADLINE, SETTLE_TIME, span},
 };
 
 /// The name of the workload, its config, its service account and its container.
 pub const APP: &str = "app";
-const SETTINGS: &str = "settings";
+pub const SETTINGS: &str = "settings";
 pub const LOGIN: &str = "login";
 pub const NODES: [&str; 3] = ["node-0", "node-1", "node-2"];
 pub const OVERRIDES: &str = "overrides";
@@ -32,7 +32,8 @@ pub struct Version {
     pub settings: u32,
 }
 
-/// The names of the sources that a pod's container gets.
+/// The names of the sources that a pod's container gets. With a sidecar, it gets none.
+#[derive(Default)]
 pub struct SourceNames {
     pub settings: String,
     pub login: String,
@@ -78,7 +79,11 @@ pub fn login(content: Content) -> Value {
 pub fn content(settings: &Value, login: Value) -> Option<Content> {
     let login: Secret = serde_json::from_value(login).ok()?;
     let password = String::from_utf8(login.data?.remove("PASSWORD")?.0).ok()?;
-    let data = &settings["data"];
+    parse_content(&settings["data"], &password)
+}
+
+/// Reads the keys of the settings, and a password.
+pub fn parse_content(data: &Value, password: &str) -> Option<Content> {
     let mut flaws = Flaw::ALL.into_iter();
     Some(Content {
         settings: data["SERIAL"].as_str()?.parse().ok()?,
@@ -171,23 +176,40 @@ pub fn budget(scenario: &Scenario) -> Value {
 }
 
 pub fn config(scenario: &Scenario) -> Result<Value> {
-    let [settle, bake, deadline] =
-        [SETTLE_TIME, BAKE_TIME, PROGRESS_DEADLINE].map(|span| format!("{}s", span.as_secs()));
+    let spec = match scenario.config {
+        Some(config) => configs::manifests::spec(config, scenario.workload.releases.gate)?,
+        None => protection(scenario)?,
+    };
+    Ok(
+        json!({"apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig",
+        "metadata": {"name": APP}, "spec": spec}),
+    )
+}
+
+/// The spec of a protected workload's config.
+fn protection(scenario: &Scenario) -> Result<Value> {
+    let [settle, bake, deadline] = [SETTLE_TIME, BAKE_TIME, PROGRESS_DEADLINE].map(span);
     let mut workload = json!({"kind": kind_name(scenario.workload.kind), "name": APP});
     if scenario.workload.releases.are_guarded {
         workload["releases"] = true.into();
     }
-    let gate = json!([{"name": "site", "http": {"port": gate::port()?}, "interval": "2s"}]);
-    let gates = (scenario.workload.releases.gate != Gate::Absent).then_some(gate);
-    Ok(
-        json!({"apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig",
-        "metadata": {"name": APP},
-        "spec": {
-            "workload": workload,
-            "restart": {"settleTime": settle},
-            "rollout": {"bakeTime": bake, "progressDeadline": deadline, "gates": gates},
-        }}),
-    )
+    let gates = gate(scenario.workload.releases.gate)?.map(|gate| [gate]);
+    Ok(json!({
+        "workload": workload,
+        "restart": {"settleTime": settle},
+        "rollout": {"bakeTime": bake, "progressDeadline": deadline, "gates": gates},
+    }))
+}
+
+/// The entry of `rollout.gates`, if the gate is listed.
+pub fn gate(gate: Gate) -> Result<Option<Value>> {
+    Ok(match gate {
+        Gate::Absent | Gate::DeclaredMetrics => None,
+        Gate::Answered | Gate::Unreachable => {
+            Some(json!({"name": "site", "http": {"port": gate::port()?}, "interval": "2s"}))
+        }
+        Gate::ErrorRates => Some(json!({"name": "errors", "metrics": {}, "interval": "2s"})),
+    })
 }
 
 /// With the annotation, admission stamps the workload before it has pods.
@@ -213,12 +235,16 @@ pub fn workload(scenario: &Scenario, version: Version, is_protected: bool) -> Va
     };
     spec["selector"] = json!({"matchLabels": labels});
     spec["template"] = template(scenario, version);
+    if let Some(config) = scenario.config.filter(|_| is_protected) {
+        let gate = scenario.workload.releases.gate;
+        configs::manifests::ask_for_sidecar(&mut spec["template"], config, gate);
+    }
     let level = if scenario.workload.releases.are_guarded {
         PROTECT_RELEASES
     } else {
         "true"
     };
-    let annotations = is_protected.then(|| json!({PROTECT: level}));
+    let annotations = (is_protected && scenario.config.is_none()).then(|| json!({PROTECT: level}));
     json!({"metadata": {"name": APP, "annotations": annotations}, "spec": spec})
 }
 

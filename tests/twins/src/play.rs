@@ -26,6 +26,11 @@ const LONGEST_COUNTED_STEP: Duration = seconds(1);
 const QUIET: Duration = seconds(5);
 /// The longest wait for rest before an event. It covers a bake time and a progress deadline.
 const REST_LIMIT: Duration = seconds(90);
+/// The same for a config. It covers two default steps of a minute, which an operator takes that
+/// does not know `stepBakeTime`.
+const CONFIG_REST_LIMIT: Duration = seconds(150);
+/// The longest wait for a canary that is to be deleted.
+const CANARY_LIMIT: Duration = seconds(15);
 /// The longest wait for a good end. It covers three tries of a container that cannot be created,
 /// which gets 30 s each time, with their rollbacks and the pauses between them.
 const END_LIMIT: Duration = seconds(240);
@@ -72,10 +77,11 @@ pub async fn play(site: &Site, scenario: &Scenario) -> Result<History> {
 impl<'a> Play<'a> {
     async fn all(&mut self) -> Result<History> {
         self.set_up().await?;
+        let rest_limit = (self.scenario.config).map_or(REST_LIMIT, |_| CONFIG_REST_LIMIT);
         for step in &self.scenario.steps {
             match step.pause {
                 Pause::Seconds(count) => self.pass(seconds(count)).await?,
-                Pause::UntilRest => _ = self.until(REST_LIMIT, Self::is_at_rest).await?,
+                Pause::UntilRest => _ = self.until(rest_limit, Self::is_at_rest).await?,
             }
             let (at, before) = (time::now(), (self.version, self.content));
             let is_undisturbed = self.is_undisturbed();
@@ -234,8 +240,10 @@ impl<'a> Play<'a> {
             }
             Event::GoodChange | Event::BadChange(_) | Event::Rotation { .. } => {
                 self.change_sources(event).await?;
-                self.pass(SETTLE_TIME).await?;
-                self.plain.restart().await?;
+                if self.scenario.config.is_none() {
+                    self.pass(SETTLE_TIME).await?;
+                    self.plain.restart().await?;
+                }
             }
             Event::Release { with_good_change } => {
                 if with_good_change {
@@ -253,6 +261,7 @@ impl<'a> Play<'a> {
             Event::FailingRequests => self.set_defect(Some(Defect::Requests)).await?,
             Event::Revert => self.set_defect(None).await?,
             Event::OrphaningRecreation => self.recreate_over_pods().await?,
+            Event::CanaryLoss => self.delete_canary().await?,
             Event::Recreation => self.recreate().await?,
             Event::Refusal { seconds: length } => self.refuse_pods(seconds(length)).await?,
             Event::OperatorStop => {
@@ -304,6 +313,26 @@ impl<'a> Play<'a> {
     async fn set_template(&self) -> Result<()> {
         self.protected.set_template(self.version).await?;
         self.plain.set_template(self.version).await
+    }
+
+    /// Deletes no pod if the change gets no canary, or has been taken back already.
+    async fn delete_canary(&mut self) -> Result<()> {
+        let canary = |play: &Self| {
+            let mut pods = play.protected.pods.iter();
+            pods.position(|pod| pod.files() == Some(play.content))
+        };
+        let is_decided = |play: &Self| canary(play).is_some() || play.protected.is_operator_done();
+        self.until(CANARY_LIMIT, is_decided).await?;
+        let Some(index) = canary(self) else {
+            return Ok(());
+        };
+        for twin in self.twins() {
+            if let Some(pod) = twin.pods.get(index) {
+                let path = format!("pods/{}", pod.name);
+                twin.namespace.delete(&path, &Value::Null).await?;
+            }
+        }
+        Ok(())
     }
 
     async fn refuse_pods(&mut self, length: Duration) -> Result<()> {

@@ -6,12 +6,13 @@ use serde_json::{Value, json};
 
 use crate::{
     api::{Answer, Namespace},
+    configs::{self, reader::Reader, sidecar::Sidecar},
     container::{Container, SYNC, State},
     gate::Endpoint,
     history::{Activity, PodView},
     manifests::{self, APP, NODES, SourceNames},
     pod_status,
-    scenario::{Content, Defect, Flaw, Gate, Kind, Role, Scenario, SourceUse},
+    scenario::{Content, Defect, Flaw, Kind, Role, Scenario, SourceUse},
     time::{self, Time},
     world::{Behaviour, Run, World},
 };
@@ -39,6 +40,10 @@ pub struct Pod {
     /// Whether it has a scheduling gate.
     pub is_shut_out: bool,
     stands_by: bool,
+    /// Whether its process would pass a gate.
+    answers_well: bool,
+    /// Its files, in a scenario with a config.
+    reader: Option<Reader>,
     endpoint: Endpoint,
     seen_at: Time,
     image: String,
@@ -54,6 +59,9 @@ impl Pod {
         let (spec, now) = (&object.data["spec"], time::now());
         let node = spec.pointer(WANTED_NODE).and_then(Value::as_str);
         let image = spec["containers"][0]["image"].as_str();
+        let has_sidecar = configs::manifests::has_sidecar(spec);
+        let sources = manifests::source_names(spec, scenario.workload.sources);
+        let sources = sources.or_else(|| has_sidecar.then(SourceNames::default));
         Ok(Self {
             name: object.name_any(),
             uid: object.uid().unwrap_or_default(),
@@ -69,11 +77,12 @@ impl Pod {
             seen_at: now,
             is_shut_out: spec["schedulingGates"].is_array(),
             stands_by: false,
+            answers_well: false,
+            reader: (scenario.config).map(|config| Reader::new(config.reload, has_sidecar)),
             endpoint: Endpoint::new(),
             defect: manifests::defect(spec),
             image: image.context("a pod has no image")?.to_owned(),
-            sources: manifests::source_names(spec, scenario.workload.sources)
-                .context("a pod names no sources")?,
+            sources: sources.context("a pod has neither sources nor a sidecar")?,
             content: None,
             reported: Value::Null,
         })
@@ -95,6 +104,28 @@ impl Pod {
         namespace.create(&path, &binding).await?;
         let now = time::now();
         (self.placed_at, self.container) = (Some(now), Container::new(now));
+        Ok(())
+    }
+
+    /// Returns what the files of its config hold.
+    pub fn files(&self) -> Option<Content> {
+        self.reader.as_ref()?.files()
+    }
+
+    /// Starts its sidecar if it has one that is due.
+    pub async fn start_sidecar(
+        &mut self,
+        namespace: &Namespace,
+        api_server: &kube::Config,
+    ) -> Result<()> {
+        let is_due = |reader: &&Reader| reader.awaits_sidecar() && self.is_on_live_node();
+        let Some(reload) = self.reader.as_ref().filter(is_due).map(|due| due.reload) else {
+            return Ok(());
+        };
+        let sidecar = Sidecar::start(namespace, api_server, self, reload).await?;
+        if let (Some(reader), Some(sidecar)) = (&mut self.reader, sidecar) {
+            reader.attach(sidecar);
+        }
         Ok(())
     }
 
@@ -123,6 +154,7 @@ impl Pod {
             }
             return Ok(());
         }
+        self.follow_files(namespace, scenario, world).await?;
         if self.container.is_start_due(now) {
             return self.start(namespace, scenario, world).await;
         }
@@ -136,11 +168,15 @@ impl Pod {
         let behaviour = world.behaviour(application, &run, now);
         world.needs_recovery &= !(run.is_recovering && behaviour == Behaviour::Works);
         let works = behaviour == Behaviour::Works;
-        if scenario.workload.releases.gate == Gate::Answered {
-            let passes = works
-                && world.accepts(run.content.password, now)
-                && self.defect != Some(Defect::Requests);
-            self.endpoint.answer(passes).await?;
+        self.answers_well = works
+            && world.accepts(run.content.password, now)
+            && self.defect != Some(Defect::Requests)
+            && run.content.flaw != Some(Flaw::FailsRequests);
+        if scenario.workload.releases.gate.is_served() {
+            self.endpoint.answer(self.answers_well).await?;
+            if self.container.is_ready {
+                self.endpoint.count_requests();
+            }
         }
         self.stands_by = works && application.role == Role::Leader && world.leader != self.uid;
         let behaviour = if self.stands_by {
@@ -152,13 +188,46 @@ impl Pod {
         Ok(())
     }
 
+    /// In a scenario with a config, updates the volumes and lets the process reload its files.
+    async fn follow_files(
+        &mut self,
+        namespace: &Namespace,
+        scenario: &Scenario,
+        world: &World,
+    ) -> Result<()> {
+        let (Some(reader), now) = (&self.reader, time::now()) else {
+            return Ok(());
+        };
+        let is_due = self.refresh_at.take_if(|due| now >= *due).is_some();
+        let mut written = None;
+        if reader.has_volumes() && (is_due || reader.files().is_none()) {
+            written = self.read(namespace).await?;
+        }
+        if let Some(reader) = &mut self.reader {
+            if let Some(content) = written {
+                reader.write_volumes(content, now);
+            }
+            reader.advance(self.container.run_mut(), &scenario.application, world, now)?;
+        }
+        let running = self.container.run().map(|run| run.content);
+        if running.is_none() {
+            self.endpoint.close();
+        }
+        self.content = running.or(self.files());
+        Ok(())
+    }
+
     async fn start(
         &mut self,
         namespace: &Namespace,
         scenario: &Scenario,
         world: &World,
     ) -> Result<()> {
-        let (read, now) = (self.read(namespace).await?, time::now());
+        let read = match &self.reader {
+            Some(reader) => reader.files(),
+            None => self.read(namespace).await?,
+        };
+        let now = time::now();
         self.content = read.or(self.content);
         let workload = &scenario.workload;
         let has_volumes = matches!(workload.sources, SourceUse::Volumes | SourceUse::SubPaths);
@@ -175,6 +244,7 @@ impl Pod {
                     defect: self.defect,
                     first_member_since: is_first_member.then_some(first_start),
                     has_logged_in: world.accepts(content.password, now),
+                    has_reloaded: false,
                 };
                 self.container.start(run, &scenario.application);
             }
@@ -219,6 +289,9 @@ impl Pod {
                 let mut status =
                     pod_status::of_container(container, image, placed_at, self.has_stopped);
                 status["podIP"] = self.endpoint.address.to_string().into();
+                if let Some(reader) = self.reader.as_ref().filter(|files| !files.has_volumes()) {
+                    pod_status::add_sidecar(&mut status, placed_at, reader.files().is_some());
+                }
                 if self.is_gated {
                     pod_status::hold_at_gate(&mut status, placed_at);
                 }
@@ -271,6 +344,7 @@ impl Pod {
             crashes: container.crashes,
             image: self.image.clone(),
             defect: self.defect,
+            fails_requests: self.reader.is_some() && container.is_ready && !self.answers_well,
         }
     }
 }

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::{
+    configs::manifests::SIDECAR,
     container::{Container, Exit, State},
     manifests::APP,
     time::{Time, text},
@@ -59,6 +60,14 @@ pub fn hold_at_gate(status: &mut Value, since: Time) {
         let reason = ready["reason"].as_str().unwrap_or("ReadinessGatesNotReady");
         *ready = condition("Ready", Some(reason), since);
     }
+}
+
+/// Adds a sidecar that has run since `since`. It is ready once it has written its first files.
+pub fn add_sidecar(status: &mut Value, since: Time, has_files: bool) {
+    status["initContainerStatuses"] = json!([{
+        "name": SIDECAR, "image": SIDECAR, "imageID": "", "ready": has_files, "started": has_files,
+        "restartCount": 0, "state": {"running": {"startedAt": text(since)}},
+    }]);
 }
 
 pub fn unschedulable(since: Time) -> Value {

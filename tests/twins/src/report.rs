@@ -105,6 +105,7 @@ fn describe(moment: &Moment) -> String {
         text.extend(pod.content.map(|content| format!(" {content}")));
         text += &format!(" {}", pod.image);
         text.extend(pod.defect.map(|defect| format!(" bad {defect:?}")));
+        text.extend(pod.fails_requests.then_some(" failing"));
         text.extend((pod.crashes > 0).then(|| format!(" x{}", pod.crashes)));
         text
     };

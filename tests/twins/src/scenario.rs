@@ -7,7 +7,56 @@ pub struct Scenario {
     pub seed: u64,
     pub workload: Workload,
     pub application: Application,
+    /// The config that the pods read with a sidecar. Without one, the workload is protected.
+    pub config: Option<Config>,
     pub steps: Vec<Step>,
+}
+
+/// A config that pods read with a sidecar, while their twins mount its sources.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Config {
+    pub rollout: Rollout,
+    pub reload: Reload,
+    pub has_selector: bool,
+}
+
+/// The `rollout` of such a config, but for the workload's [`Gate`].
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Rollout {
+    Absent,
+    /// A Canary without steps of its own.
+    DefaultSteps,
+    /// A Canary with one step of one pod.
+    OwnSteps {
+        has_health_gate: bool,
+    },
+    /// With a bake time and the health gate.
+    Immediate,
+    /// With the same.
+    Quorum,
+}
+
+impl Rollout {
+    pub const fn is_canary(self) -> bool {
+        matches!(self, Self::DefaultSteps | Self::OwnSteps { .. })
+    }
+
+    pub const fn has_health_gate(self) -> bool {
+        match self {
+            Self::Absent => false,
+            Self::OwnSteps { has_health_gate } => has_health_gate,
+            Self::DefaultSteps | Self::Immediate | Self::Quorum => true,
+        }
+    }
+}
+
+/// How a running application learns of new files.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Reload {
+    Watch,
+    Hook,
+    /// The hook also refuses files with which it cannot log in to the database.
+    HookWithLogin,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -33,7 +82,7 @@ pub struct Releases {
     pub has_tool: bool,
 }
 
-/// An HTTP gate that asks each pod.
+/// A gate that asks each pod, which is an HTTP gate unless it says otherwise.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub enum Gate {
     #[default]
@@ -42,6 +91,17 @@ pub enum Gate {
     Answered,
     /// No pod takes the connection, as behind a mesh.
     Unreachable,
+    /// A `metrics` gate. A pod counts its requests as failed when it would fail an HTTP gate.
+    ErrorRates,
+    /// The pods declare these metrics, and no gate is listed.
+    DeclaredMetrics,
+}
+
+impl Gate {
+    /// Whether the pods listen for it.
+    pub const fn is_served(self) -> bool {
+        !matches!(self, Self::Absent | Self::Unreachable)
+    }
 }
 
 /// Where new settings are written, and whether the pod template changes with them.
@@ -195,6 +255,8 @@ pub enum Event {
     StrayCrash,
     /// The oldest pod is evicted.
     Drain,
+    /// The first pod that has the newest files is deleted, and so is its twin.
+    CanaryLoss,
     Scale {
         replicas: usize,
     },
@@ -233,15 +295,24 @@ pub enum Flaw {
     FirstMemberCrash,
     /// Kubelet cannot create the container.
     Uncreatable,
+    /// The pod is ready, and fails each request.
+    FailsRequests,
+    /// A reload refuses the settings and changes nothing, and a start fails on them.
+    Refused,
+    /// The same, but the process keeps the bad value, and so refuses all later files too.
+    RefusedButKept,
 }
 
 impl Flaw {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 8] = [
         Self::Crash,
         Self::NeverReady,
         Self::LateCrash,
         Self::FirstMemberCrash,
         Self::Uncreatable,
+        Self::FailsRequests,
+        Self::Refused,
+        Self::RefusedButKept,
     ];
 }
 
@@ -307,6 +378,9 @@ impl fmt::Display for Scenario {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(out, "seed {}", self.seed)?;
         writeln!(out, "  {:?}\n  {:?}", self.workload, self.application)?;
+        if let Some(config) = self.config {
+            writeln!(out, "  {config:?}")?;
+        }
         for Step { pause, event } in &self.steps {
             match pause {
                 Pause::Seconds(seconds) => writeln!(out, "  after {seconds} s: {event:?}")?,

@@ -12,7 +12,7 @@ use kube::Client;
 use parking_lot::Mutex;
 use quorate_harness::{
     Cluster,
-    cluster::Options,
+    cluster::{self, Options},
     helm::{Helm, chart},
     installation::{SYSTEM, until_it_protects},
     ports,
@@ -56,6 +56,8 @@ const PRESENCE: Duration = seconds(45);
 
 pub struct Site {
     pub client: Client,
+    /// How a further client reaches the API server.
+    pub api_server: kube::Config,
     pub feed: Feed,
     launch: Launch,
     operator: Mutex<Operator>,
@@ -113,6 +115,7 @@ impl Site {
         Ok(Self {
             feed: Feed::start(&client),
             client,
+            api_server: cluster::config(&cluster.kubeconfig(0)).await?,
             launch,
             operator: Mutex::new(Operator {
                 process: Some(process),

@@ -11,6 +11,10 @@ pub type Time = Duration;
 pub const TIME_SCALE: u32 = 10;
 pub const SETTLE_TIME: Duration = seconds(1);
 pub const BAKE_TIME: Duration = seconds(10);
+/// The bake time of a config that sidecars read, and of each of its steps.
+pub const STEP_BAKE_TIME: Duration = seconds(15);
+/// How long kubelet takes to update a volume that stands for such a config: a minute, scaled.
+pub const KUBELET_DELAY: Duration = seconds(6);
 pub const PROGRESS_DEADLINE: Duration = seconds(60);
 pub const PROBE_PERIOD: Duration = seconds(2);
 /// The failed probes in a row after which a pod is unready.
@@ -28,6 +32,11 @@ pub fn now() -> Time {
 pub fn text(time: Time) -> String {
     let timestamp = Timestamp::UNIX_EPOCH.saturating_add(time);
     format!("{:.0}", timestamp.unwrap_or_default())
+}
+
+/// Returns a duration as a config's spec has it.
+pub fn span(duration: Duration) -> String {
+    format!("{}s", duration.as_secs())
 }
 
 pub fn parse(text: &str) -> Option<Time> {

@@ -16,7 +16,7 @@ use crate::{
     scenario::{Content, Delivery, Scenario},
     server::{self, Server},
     site::Site,
-    time,
+    time::{self, KUBELET_DELAY},
     world::World,
 };
 
@@ -199,7 +199,11 @@ impl<'a> Twin<'a> {
             let path = format!("configmaps/{}", manifests::OVERRIDES);
             self.namespace.delete(&path, &Value::Null).await?;
         }
-        if self.scenario.application.reloads {
+        if self.scenario.config.is_some() {
+            for pod in &mut self.pods {
+                pod.refresh_at.get_or_insert(time::now() + KUBELET_DELAY);
+            }
+        } else if self.scenario.application.reloads {
             for pod in &mut self.pods {
                 pod.refresh_at = Some(time::now() + 3 * SYNC);
             }
@@ -241,6 +245,8 @@ impl<'a> Twin<'a> {
         let ready = self.pods.iter().filter(|pod| pod.container.is_ready);
         self.world.has_formed |= ready.count() >= self.scenario.workload.replicas;
         for pod in &mut self.pods {
+            pod.start_sidecar(&self.namespace, &self.site.api_server)
+                .await?;
             pod.advance(&self.namespace, self.scenario, &mut self.world)
                 .await?;
         }

@@ -47,6 +47,8 @@ pub struct Run {
     pub first_member_since: Option<Time>,
     /// Whether the database took the login at the start.
     pub has_logged_in: bool,
+    /// Whether `content` is from a reload of a config's files.
+    pub has_reloaded: bool,
 }
 
 /// What a process does at some time.
@@ -97,7 +99,8 @@ impl World {
             Some(Flaw::FirstMemberCrash) => {
                 (run.first_member_since).is_some_and(|since| now >= since + FIRST_MEMBER_CRASH)
             }
-            Some(Flaw::NeverReady) | None => false,
+            Some(Flaw::Refused | Flaw::RefusedButKept) => !run.has_reloaded,
+            Some(Flaw::NeverReady | Flaw::FailsRequests) | None => false,
         };
         let is_defect_fatal = match run.defect {
             Some(Defect::Image) => true,

@@ -1,4 +1,4 @@
-//! What the latest seeds draw from a fourth stream: trouble before a bad release, and in its halt.
+//! What still later seeds draw from a fourth stream: trouble before a bad release, and in its halt.
 
 use super::{Dice, trials::after};
 use crate::scenario::{DatabaseUse, Event, Scenario};

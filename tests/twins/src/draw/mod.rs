@@ -1,5 +1,6 @@
 //! Draws the scenario of a seed. Any change here gives the seeds other scenarios.
 
+mod configs;
 pub mod halts;
 mod releases;
 mod trials;
@@ -46,6 +47,9 @@ fn only_if(is_possible: bool, weight: u64) -> u64 {
 }
 
 pub fn scenario(seed: u64) -> Scenario {
+    if seed >= configs::FIRST_SEED {
+        return configs::scenario(&Dice(Random::from_seed(&format!("configs {seed}"))), seed);
+    }
     let dice = Dice(Random::from_seed(&format!("twins {seed}")));
     let second = (seed >= releases::FIRST_SEED)
         .then(|| Dice(Random::from_seed(&format!("releases {seed}"))));
@@ -55,6 +59,7 @@ pub fn scenario(seed: u64) -> Scenario {
         seed,
         workload,
         application: application(&dice, &workload),
+        config: None,
         steps: Vec::new(),
     };
     scenario.workload.has_budget |= scenario.application.role == Role::QuorumMember;
@@ -270,7 +275,8 @@ mod tests {
         let events = scenarios.iter().flat_map(Scenario::events);
         let kinds: HashSet<_> = events.map(|event| discriminant(&event)).collect();
         assert_eq!(kinds.len(), 18);
-        for flaw in Flaw::ALL {
+        let of_configs = [Flaw::FailsRequests, Flaw::Refused, Flaw::RefusedButKept];
+        for flaw in (Flaw::ALL.into_iter()).filter(|flaw| !of_configs.contains(flaw)) {
             let has_flaw = |scenario: &Scenario| scenario.has(Event::BadChange(flaw));
             assert!(scenarios.iter().any(has_flaw), "{flaw:?}");
         }

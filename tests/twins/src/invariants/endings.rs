@@ -18,7 +18,7 @@ pub fn violations(scenario: &Scenario, history: &History) -> Vec<Violation> {
     history.endings.iter().filter_map(judge).collect()
 }
 
-fn ended_pod<'a>(history: &'a History, ending: &Ending) -> Option<&'a PodView> {
+pub(super) fn ended_pod<'a>(history: &'a History, ending: &Ending) -> Option<&'a PodView> {
     let mut pods = history.protected.at(ending.at).pods.iter();
     pods.find(|pod| pod.name == ending.pod)
 }
@@ -67,7 +67,7 @@ fn judge(scenario: &Scenario, history: &History, ending: &Ending) -> Option<Viol
 }
 
 /// Whether a pod that the operator has ended before still ran.
-fn is_beside_another(history: &History, ending: &Ending, ended: &PodView) -> bool {
+pub(super) fn is_beside_another(history: &History, ending: &Ending, ended: &PodView) -> bool {
     let earlier = history.endings.iter().filter(|other| other.at < ending.at);
     let mut others = earlier.filter_map(|other| ended_pod(history, other));
     let present = &history.protected.at(ending.at).pods;

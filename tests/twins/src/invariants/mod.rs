@@ -1,6 +1,7 @@
 //! The invariants, as pure functions of a history. docs/development/twins.md states them.
 
 mod canary;
+mod configs;
 mod endings;
 mod releases;
 mod sources;
@@ -74,7 +75,19 @@ pub enum Violation {
     TwoPodsEndedAtOnce {
         pod: String,
     },
+    /// A pod was ended for a config without the health gate, or although nothing was broken.
+    NeedlessEviction {
+        pod: String,
+    },
     GoodChangeLost,
+    /// A config's newest password has become valid, and has not reached all pods.
+    PasswordLost,
+    /// The bad settings of a Canary were on several pods at once.
+    BadChangeSpreads,
+    /// The only serving pod has got bad settings in place of a lost canary.
+    LastPodTaken,
+    /// The status has stayed green while bad settings kept all pods from serving.
+    GreenOverBrokenService,
     BakeNeverEnds,
     BadChangeStays,
     GreenWithoutPods,
@@ -101,13 +114,20 @@ impl Violation {
             Self::ReadyPodDeleted { .. }
             | Self::MemberEndedWhileOthersAreDown { .. }
             | Self::StartCutShort { .. }
+            | Self::NeedlessEviction { .. }
             | Self::TwoPodsEndedAtOnce { .. } => Invariant::Endings,
-            Self::GoodChangeLost | Self::BakeNeverEnds | Self::RotationBlocked => {
-                Invariant::GoodChange
-            }
-            Self::BadChangeStays | Self::HaltLeaks | Self::CanaryTooLarge => Invariant::BadChange,
+            Self::GoodChangeLost
+            | Self::PasswordLost
+            | Self::BakeNeverEnds
+            | Self::RotationBlocked => Invariant::GoodChange,
+            Self::BadChangeStays
+            | Self::BadChangeSpreads
+            | Self::LastPodTaken
+            | Self::HaltLeaks
+            | Self::CanaryTooLarge => Invariant::BadChange,
             Self::GreenWithoutPods
             | Self::GreenOverBadRelease
+            | Self::GreenOverBrokenService
             | Self::RolledBackOverRejectedContent => Invariant::Status,
             Self::NeedlessRestart | Self::TooManyPods => Invariant::Restarts,
             Self::GoodReleaseHalted | Self::HaltServesLess => Invariant::Halts,
@@ -121,16 +141,21 @@ impl Violation {
 pub fn violations(scenario: &Scenario, history: &History) -> Vec<Violation> {
     let mut found = End::of(scenario, history).violations();
     found.extend(longer_downtime(scenario, history));
+    found.extend(sources::too_many_pods(scenario, history));
+    if let Some(config) = scenario.config {
+        found.extend(configs::violations(scenario, config, history));
+        return found;
+    }
     found.extend(endings::violations(scenario, history));
     found.extend(sources::needless_restart(history));
-    found.extend(sources::too_many_pods(scenario, history));
     found.extend(canary::violations(scenario, history));
     found.extend(releases::violations(scenario, history));
     found
 }
 
 pub fn is_down(scenario: &Scenario, moment: &Moment) -> bool {
-    moment.serving() < scenario.application.needed_pods()
+    let works = |pod: &&PodView| pod.serves() && !pod.fails_requests;
+    moment.pods.iter().filter(works).count() < scenario.application.needed_pods()
 }
 
 pub fn downtime(scenario: &Scenario, history: &History, twin: &Timeline) -> Duration {
@@ -150,7 +175,8 @@ fn longer_downtime(scenario: &Scenario, history: &History) -> Option<Violation> 
     let of_plain = history.time_with(&history.plain, |twin| {
         is_down(scenario, twin) || (scenario.has(Event::Revocation) && fails_each_request(twin))
     });
-    let allowed = of_plain + 2 * PROBE_PERIOD + lag;
+    let of_config = (scenario.config).map(|_| configs::allowance(scenario, history));
+    let allowed = of_plain + 2 * PROBE_PERIOD + lag + of_config.unwrap_or_default();
     let excess = downtime(scenario, history, &history.protected).checked_sub(allowed)?;
     Some(Violation::DownLonger { excess })
 }
@@ -224,11 +250,21 @@ impl<'a> End<'a> {
         let has_newest = (protected.live_pods()).any(|pod| pod.content == Some(self.newest));
         // A twin with bad settings may serve between two crashes.
         let stays_down = is_down && self.is_rid_of_flaws(self.plain);
-        let is_lost = is_twin_well && !has_arrived && !status.names_a_wait();
+        let has_config = self.scenario.config.is_some();
+        let is_lost = if has_config {
+            self.newest.flaw.is_none() && !has_arrived
+        } else {
+            is_twin_well && !has_arrived && !status.names_a_wait()
+        };
         let awaits_a_pod = self.is_release_stalled && status.names_a_wait();
         let lacks_pods = is_twin_well && protected.pods.len() < self.plain.serving();
         let has_old_password = (protected.live_pods().filter_map(|pod| pod.content))
             .any(|content| content.password != self.newest.password);
+        let loss = if has_config && has_old_password {
+            Violation::PasswordLost
+        } else {
+            Violation::GoodChangeLost
+        };
         let checks = [
             (
                 self.is_rotation_due && has_old_password,
@@ -237,7 +273,7 @@ impl<'a> End<'a> {
             (releases::stays_halted(self), Violation::GoodReleaseHalted),
             (lacks_pods, Violation::PodsMissing),
             (stays_down, Violation::StaysDown),
-            (is_lost, Violation::GoodChangeLost),
+            (is_lost, loss),
             (
                 is_twin_well && has_arrived && status.is_baking && !awaits_a_pod,
                 Violation::BakeNeverEnds,

@@ -48,6 +48,7 @@ pub fn moment(second: u64, pods: &[(Activity, Content)], reason: &str) -> Moment
         crashes: if *activity == Crashed { 2 } else { 0 },
         image: "app:0".into(),
         defect: None,
+        fails_requests: false,
     });
     Moment {
         at: seconds(second),
