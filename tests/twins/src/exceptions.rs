@@ -32,7 +32,8 @@ pub enum Exception {
     /// Admission refuses copies, so the workload runs unprotected.
     CopiesRefused,
     /// A stopped operator ends no outage, and a workload that is recreated without its webhook
-    /// lacks its stamp. The state at the end has no such excuse.
+    /// lacks its stamp. A release that begins then gets no canary, which happens when another
+    /// scenario has stopped the shared operator. The state at the end has no such excuse.
     OperatorAway,
     /// The played pods were late by more than the operator's shortest window.
     MachineStoodStill,
@@ -92,11 +93,22 @@ impl Exception {
             Self::OperatorAway => match violation {
                 Violation::DownLonger { excess } => *excess <= history.operator_absence,
                 Violation::NeedlessRestart => history.has_missed_webhook,
+                Violation::HaltLeaks | Violation::CanaryTooLarge => begins_unattended(history),
                 _ => false,
             },
             Self::MachineStoodStill => history.lag > SHORTEST_WINDOW,
         }
     }
+}
+
+/// Whether a bad release was applied while the operator was stopped.
+fn begins_unattended(history: &History) -> bool {
+    history.occurrences.iter().any(|occurrence| {
+        matches!(
+            occurrence.event,
+            Event::FailingRequests | Event::BadVariable
+        ) && (history.absences.iter()).any(|absence| absence.contains(&occurrence.at))
+    })
 }
 
 const fn is_release(occurrence: &Occurrence) -> bool {
@@ -207,6 +219,22 @@ mod tests {
             [0, 1].map(find),
             [Some(Exception::CrashDuringRollout), None]
         );
+    }
+
+    #[test]
+    fn a_stopped_operator_excuses_only_a_release_that_begins_without_it() {
+        let find = |stop| {
+            let mut history = history(OLD, &[], &[]);
+            (history.occurrences[0].event, history.occurrences[0].at) =
+                (Event::FailingRequests, seconds(3));
+            history.absences.push(seconds(stop)..seconds(stop + 12));
+            Exception::find(
+                &scenario(Strategy::Default),
+                &history,
+                &Violation::HaltLeaks,
+            )
+        };
+        assert_eq!([1, 5].map(find), [Some(Exception::OperatorAway), None]);
     }
 
     fn in_an_outage(protected: &[Moment]) -> History {

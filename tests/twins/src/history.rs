@@ -1,6 +1,6 @@
 //! What is recorded of a scenario. The invariants read nothing else.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use serde_json::Value;
 
@@ -27,6 +27,8 @@ pub struct History {
     /// Whether a pod or a StatefulSet was created without an answer of the webhook.
     pub has_missed_webhook: bool,
     pub operator_absence: Duration,
+    /// When the operator was away, whichever scenario had stopped it.
+    pub absences: Vec<Range<Time>>,
     /// The longest time that the played kubelet was late.
     pub lag: Duration,
 }

@@ -218,6 +218,7 @@ impl<'a> Play<'a> {
             creations: self.protected.known_pods.len(),
             has_missed_webhook: audit.has_missed_webhook,
             operator_absence: self.site.absence_since(self.began),
+            absences: self.site.absences(),
             lag: self.lag,
         })
     }

@@ -3,6 +3,7 @@
 
 use std::{
     fs,
+    ops::Range,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -154,6 +155,12 @@ impl Site {
         let operator = self.operator.lock();
         let ends = operator.stops.iter().map(|stop| *stop + ABSENCE);
         ends.map(|end| end.saturating_sub(since).min(ABSENCE)).sum()
+    }
+
+    /// Returns the times for which the operator was stopped.
+    pub fn absences(&self) -> Vec<Range<Time>> {
+        let operator = self.operator.lock();
+        (operator.stops.iter().map(|stop| *stop..*stop + ABSENCE)).collect()
     }
 
     pub fn audit(&self, namespace: &str) -> Result<crate::audit::Record> {

@@ -1,10 +1,17 @@
 //! A bad release of a Deployment with the default strategy stays at a small canary.
 
+use std::time::Duration;
+
 use super::Violation;
 use crate::{
     history::{Activity, History, Moment, PodView},
     scenario::{Defect, Event, Kind, Scenario, Strategy},
+    time::seconds,
 };
+
+/// A new password gives a halted release another canary, which may serve this long before it is
+/// evicted. That trial begins when the old pods have the password, and so can last until the revert.
+const SECOND_TRIAL: Duration = seconds(25);
 
 pub fn violations(scenario: &Scenario, history: &History) -> Vec<Violation> {
     let revert = (history.occurrences.iter()).find(|occurrence| occurrence.event == Event::Revert);
@@ -34,8 +41,15 @@ pub fn violations(scenario: &Scenario, history: &History) -> Vec<Violation> {
     let largest = (history.protected.between(history.began, revert.at).iter())
         .map(bad_pods)
         .max();
-    let fails_requests =
-        (last.live_pods()).any(|pod| pod.serves() && pod.defect == Some(Defect::Requests));
+    let rotation = Event::Rotation { early_seconds: 0 };
+    let earlier = (history.protected).at(revert.at.saturating_sub(SECOND_TRIAL + history.lag));
+    let is_on_second_trial = |pod: &PodView| {
+        let has_served = |before: &PodView| before.is_same_pod(pod) && before.serves();
+        scenario.has(rotation) && !earlier.pods.iter().any(has_served)
+    };
+    let fails_requests = last.live_pods().any(|pod| {
+        pod.serves() && pod.defect == Some(Defect::Requests) && !is_on_second_trial(pod)
+    });
     let has_password = |pod: &PodView| {
         pod.content
             .is_some_and(|read| read.password == revert.content.password)
