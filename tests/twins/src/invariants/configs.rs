@@ -12,7 +12,7 @@ use crate::{
 
 /// How long two pods may have bad settings while one canary takes over from another.
 const HAND_OVER: Duration = seconds(3);
-/// How long the status may stay green over bad settings: for a probe or four checks of a gate to
+/// How long `Ready` may stay True over bad settings: for a probe or four checks of a gate to
 /// fail, and for the ten seconds that a pod may be unready.
 const NOTICE: Duration = seconds(20);
 /// How long a password that was taken back may take to serve again, once the old one is revoked.
@@ -22,7 +22,7 @@ pub fn violations(scenario: &Scenario, config: Config, history: &History) -> Vec
     let flawed = |moment: &Moment| moment.live_pods().filter(|pod| pod.has_flaw()).count();
     let spread = history.time_with(&history.protected, |moment| flawed(moment) > 1);
     let green = history.time_with(&history.protected, |moment| {
-        moment.status.is_green() && is_down(scenario, moment) && flawed(moment) > 0
+        moment.status.ready == Some(true) && is_down(scenario, moment) && flawed(moment) > 0
     });
     let checks = [
         (

@@ -86,7 +86,7 @@ pub enum Violation {
     BadChangeSpreads,
     /// The only serving pod has got bad settings in place of a lost canary.
     LastPodTaken,
-    /// The status has stayed green while bad settings kept all pods from serving.
+    /// `Ready` has stayed True while bad settings kept all pods from serving.
     GreenOverBrokenService,
     BakeNeverEnds,
     BadChangeStays,
