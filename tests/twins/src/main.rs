@@ -105,8 +105,14 @@ async fn main() -> Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     // A stopped operator is away for all its workloads, so these get a control plane of their own.
-    let (stopping, others) = scenarios.partition(|scenario| scenario.has(Event::OperatorStop));
-    let (others, stopping) = tokio::try_join!(run(&options, others), run(&options, stopping))?;
+    let (stopping, others): (Vec<_>, _) =
+        scenarios.partition(|scenario| scenario.has(Event::OperatorStop));
+    // A start blocks this task, so no scenario is played before both have ended.
+    let sites = tokio::try_join!(site_for(&options, &others), site_for(&options, &stopping))?;
+    let (others, stopping) = tokio::join!(
+        run(&options, sites.0, others),
+        run(&options, sites.1, stopping)
+    );
     let (mut outcomes, mut errors) = (Vec::new(), 0);
     for result in others.into_iter().chain(stopping) {
         match result {
@@ -122,12 +128,23 @@ async fn main() -> Result<ExitCode> {
     Ok(ExitCode::from(u8::from(has_failed)))
 }
 
-/// Runs scenarios on one control plane.
-async fn run(options: &Options, scenarios: Vec<Scenario>) -> Result<Vec<Result<Outcome>>> {
+/// Starts a control plane, unless there are no scenarios for it.
+async fn site_for(options: &Options, scenarios: &[Scenario]) -> Result<Option<Site>> {
     if scenarios.is_empty() {
-        return Ok(Vec::new());
+        return Ok(None);
     }
-    let site = &Site::start(&options.operator()?).await?;
+    Site::start(&options.operator()?).await.map(Some)
+}
+
+/// Runs scenarios on one control plane.
+async fn run(
+    options: &Options,
+    site: Option<Site>,
+    scenarios: Vec<Scenario>,
+) -> Vec<Result<Outcome>> {
+    let Some(site) = &site else {
+        return Vec::new();
+    };
     let plays = (0..).zip(scenarios).map(|(index, scenario)| async move {
         if index < u32::from(options.at_once) {
             sleep(START_INTERVAL * index).await;
@@ -137,7 +154,7 @@ async fn run(options: &Options, scenarios: Vec<Scenario>) -> Result<Vec<Result<O
         outcome.inspect_err(|error| println!("seed {seed} could not be played: {error:#}"))
     });
     let plays = stream::iter(plays).buffer_unordered(options.at_once.into());
-    Ok(plays.collect().await)
+    plays.collect().await
 }
 
 async fn run_one(options: &Options, site: &Site, scenario: Scenario) -> Result<Outcome> {
