@@ -164,7 +164,7 @@ drills: build-test ## makes bad and good changes to real applications, and print
 	@DRILLS='$(DRILLS)' $(CARGO) test --workspace $(UNTESTED) --test pods drills:: -- --nocapture
 
 .PHONY: twins
-twins: tools restored ## runs drawn scenarios with and without Quorate, and compares them; SEEDS=300 from FROM=1000000, AT_ONCE=30; SEED= replays one; OPERATOR= names another operator program
+twins: tools restored ## runs drawn scenarios with and without Quorate, and compares them; SEEDS=300 from FROM=1000000, AT_ONCE=30; FROM=10000000000 draws configs with sidecars; SEED= replays one; OPERATOR= names another operator program
 	@$(TOGETHER) '$(KUBE) && $(HELM_PROGRAM) && $(NODE)' \
 	  '$(CARGO) build --workspace $(UNTESTED) --bin twins --bin quorate-operator'
 	@$(GO_TUNING) target/debug/twins $(if $(SEED),--seed=$(SEED),$(FROM:%=--from=%) $(SEEDS:%=--seeds=%)) \

@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// A new password gives a halted release another canary, which may serve this long before it is
-/// evicted. That trial begins when the old pods have the password, and so can last until the revert.
+/// evicted. That trial begins once the old pods have the password, so the revert may come in it.
 const SECOND_TRIAL: Duration = seconds(25);
 
 pub fn violations(scenario: &Scenario, history: &History) -> Vec<Violation> {
