@@ -366,7 +366,7 @@ async fn a_slow_reload_is_awaited() {
         assert!(during.starts_with("Staged 2, runs 1"), "{during}");
         assert_eq!(during.contains("quorate.io/hook-timeout"), is_overdue);
         assert_eq!(pod.after(3).await, format!("Applied 2, runs 2, {seconds}"));
-        assert_eq!(pod.read().len(), 1);
+        assert_eq!(pod.read(), ["one".to_owned(), seconds.to_string()]);
     }
 }
 

@@ -463,7 +463,8 @@ async fn a_canary_pod_keeps_the_promoted_candidate() {
     );
     assert_eq!(
         (check.checked().as_str(), hook.checked().as_str()),
-        ("4 5", "5")
+        ("4 5", "4 5"),
+        "the first call has tested the hook"
     );
 }
 

@@ -143,12 +143,14 @@ impl Trial {
             head: Box::new(head(2, "b", None)),
             eligible_voters: BTreeSet::new(),
         };
+        let mut log = log(&[1]);
+        log.get_mut(&1).unwrap().hash.clone_from(&self.head.hash);
         let decision = decide(&DecisionInput {
             is_archiving: false,
             spec: &self.spec,
             observed: &owned(self.head.clone()),
             candidate: &candidate,
-            log: &log(&[1]),
+            log: &log,
             desired: &Ok(desired(bundle("b"))),
             inputs: &self.inputs,
         });

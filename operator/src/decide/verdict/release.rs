@@ -89,7 +89,7 @@ impl Case<'_> {
             cause: verdict.cause,
             reason: verdict.reason.chars().take(MAX_REASON).collect(),
             failed_at: Some(inputs.now),
-            told_at: None,
+            told_at: self.goes_back_unhalted(remedy).then_some(inputs.now),
             is_closed: false,
         })))
     }
@@ -102,6 +102,13 @@ impl Case<'_> {
         })
     }
 
+    /// Whether content is rolled back from a Deployment that cannot wait, as under `Recreate`. Its
+    /// restored pods may be ready within seconds, and would let the deploy tool succeed. So the
+    /// Deployment shows the failure first.
+    fn goes_back_unhalted(&self, remedy: Remedy) -> bool {
+        matches!(remedy, Remedy::TakeBack(_)) && !halt::is_possible(self.head, self.inputs)
+    }
+
     /// Whether a release is halted in place of this remedy.
     pub(super) fn is_halted(&self, verdict: &Verdict, remedy: Remedy) -> bool {
         let (head, inputs) = (self.head, self.inputs);
@@ -111,6 +118,12 @@ impl Case<'_> {
         let has_seen_it = |at: jiff::Timestamp| {
             inputs.seconds_since(at).cast_signed() >= inputs.times.tool_answer()
         };
+        if self.goes_back_unhalted(remedy) {
+            let shown = (inputs.workload.as_ref())
+                .and_then(|workload| workload.shown.as_ref()?.failed_template.as_ref());
+            return shown != Some(&failure.template)
+                && failure.told_at.is_some_and(|at| !has_seen_it(at));
+        }
         let has_answer = failure.told_at.is_some_and(has_seen_it) && !inputs.has_waiting_tool;
         let goes_back = matches!(remedy, Remedy::TakeBack(_))
             && (has_answer || verdict.cause == RollbackCause::Aborted);

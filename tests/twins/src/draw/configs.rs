@@ -11,7 +11,7 @@ pub const FIRST_SEED: u64 = 10_000_000_000;
 
 /// The percentage of the configs that have `spec.selector`, beside those with a Quorum. Another
 /// number changes nothing else in any scenario.
-const WITH_SELECTOR: u64 = 100;
+const WITH_SELECTOR: u64 = 50;
 
 /// The seconds before the first event. Gates leave out a pod that has been ready for less than ten.
 const WARM_UP: u64 = 12;

@@ -3,7 +3,16 @@
 use quorate_harness::process::Process;
 
 /// Seeds with short scenarios. `make twins ARGS=--list SEED=…` prints them.
-const SEEDS: &[u64] = &[4, 5, 9, 144, 100_003];
+const SEEDS: &[u64] = &[
+    4,
+    5,
+    9,
+    144,
+    100_003,
+    10_000_000_087,
+    10_000_000_121,
+    10_000_000_450,
+];
 
 #[test]
 fn protection_does_no_harm_in_fixed_scenarios() {

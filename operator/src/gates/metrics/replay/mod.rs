@@ -122,7 +122,11 @@ fn no_data_is_no_verdict() {
         "Worse(\"http_requests_total: 200 of 200",
     );
     says(&after(4, broken(50), good(50)), "Suspect");
-    says(&after(9, broken(50), broken(50)), "Ok(");
+    says(&after(9, broken(50), broken(50)), "Shared");
+    says(
+        &Replay::new(true).repeat(19, broken(50), broken(50)),
+        "Inconclusive",
+    );
     says(&after(9, good(1), good(1)), "too little traffic");
     let mut replay = Replay::new(false);
     says(&replay.repeat(9, good(50), good(50)), "Ok(");
@@ -139,7 +143,8 @@ fn no_data_is_no_verdict() {
     says(&replay.repeat(8, broken(50), good(50)), "Worse");
     let mut replay = Replay::new(false);
     replay.has_old_pods = false;
-    says(&replay.repeat(9, broken(50), IDLE), "has no baseline");
+    says(&replay.repeat(9, good(50), IDLE), "has no baseline");
+    says(&replay.repeat(9, broken(50), IDLE), "Failing");
 }
 
 #[test]
