@@ -55,6 +55,9 @@ soak REQUESTS=5000 quorate-sim-api-server cluster::
 make simulate SEEDS=10000 || failed+=("make simulate SEEDS=10000")
 twins=(twins "FROM=$(cksum <<<"$QUORATE_SEED" | cut -d ' ' -f 1)")
 make "${twins[@]}" || failed+=("make ${twins[*]}")
+# Configs with sidecars are drawn from 10000000000 on.
+twins=(twins SEEDS=150 "FROM=$((10000000000 + ${twins[1]#FROM=}))")
+make "${twins[@]}" || failed+=("make ${twins[*]}")
 # These scenarios are rarely drawn, and too long for test-all.
 for seed in 86044 86107 101089 101117; do
   make twins "SEED=$seed" || failed+=("make twins SEED=$seed")

@@ -86,6 +86,10 @@ pub struct HealthState {
     /// The last step whose bake time was cut short, because its candidate cured failing pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cure: Option<Cure>,
+    /// The published revision, if a person has gone back to it, here or in a config whose files it
+    /// has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub undo: Option<i64>,
 }
 
 /// A canary step in which a candidate has cured failing pods.

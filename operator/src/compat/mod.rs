@@ -1,8 +1,8 @@
-//! What earlier releases offered or stored in another form: flags, rollouts, proofs and reasons.
+//! What earlier releases offered or stored in another form: flags, rollouts and proofs.
 
 mod flags;
 pub(crate) mod proofs;
-pub(crate) mod reasons;
+
 pub(crate) mod rollouts;
 
 pub use flags::{options, parse};

@@ -46,6 +46,8 @@ pub(super) struct BothSides {
     has_ever_passed: bool,
     /// Whether a wrong answer about the old pods may be an echo of the change that was rolled back.
     may_echo: bool,
+    /// Whether the change has left all pods, so that only the old side counts.
+    is_rolled_back: bool,
     is_protected: bool,
     /// The circumstances, without any answer.
     answers: Answers,
@@ -91,6 +93,7 @@ impl BothSides {
             // A query may look back for minutes.
             may_echo: gate.prometheus.is_some()
                 && rollback.is_some_and(|rejected| rejected.cause == Some(RollbackCause::Gate)),
+            is_rolled_back: rollback.is_some(),
             is_protected,
             answers: Answers {
                 digest: digest(gate),
@@ -162,6 +165,7 @@ impl BothSides {
         };
         let is_answered =
             old == Some(OldAnswer::Wrong) || matches!(new, Some(Err(GateError::Pod { .. })));
+        let new = if self.is_rolled_back { None } else { new };
         (new.is_some() || old_pass.is_some()).then_some(Answers {
             new,
             old_pass,

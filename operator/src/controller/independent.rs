@@ -133,7 +133,11 @@ impl Independent<'_> {
                 .stray_candidate(&comparison)
                 .await?
                 .filter(|_| comparison.is_pinned);
-            return Ok(self.store_all(&published.salt).await.or(stray));
+            let detour = self.store_all(&published.salt).await.or(stray);
+            return match detour {
+                None if !is_published => Box::pin(self.undo_beside_values(&comparison)).await,
+                detour => Ok(detour),
+            };
         }
         *self.report() = Independence::of(&comparison, Input::all(self.config));
         if let Some(detour) = Box::pin(self.first_choice(&comparison)).await? {
@@ -143,6 +147,27 @@ impl Independent<'_> {
             None => Box::pin(self.standing_rollback(&comparison)).await,
             stray => Ok(stray),
         }
+    }
+
+    /// Names the kept revisions to which an undo returns, although a password was rotated since.
+    async fn undo_beside_values(
+        &self,
+        comparison: &Comparison<'_>,
+    ) -> Result<Option<Detour>, RunError> {
+        let follows_undo =
+            |content: &&Desired| content.undo.is_some() && comparison.new_values().next().is_none();
+        let Some(mut content) = self.written.as_ref().ok().filter(follows_undo).cloned() else {
+            return Ok(None);
+        };
+        for entry in self.snapshot.log.values() {
+            let known = self.known(Some(&entry.hash)).await?;
+            if known.is_some_and(|known| known.parts.edit == comparison.written.edit)
+                && let Some(undo) = &mut content.undo
+            {
+                undo.alike.push(entry.hash.clone());
+            }
+        }
+        Ok(Some(Detour::Content(Ok(content))))
     }
 
     fn is_written(&self, head: &Head) -> bool {

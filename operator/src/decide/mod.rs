@@ -27,6 +27,7 @@ mod next_head;
 pub mod plan;
 pub mod pods;
 pub mod rollout;
+
 pub mod sources;
 mod urgency;
 pub mod verdict;
@@ -383,7 +384,7 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
     }
     let needs_candidate = case.rollout.strategy != Strategy::Immediate
         || offers::running(head, &desired.hash).is_some();
-    if needs_candidate && desired.extent != Extent::Regained {
+    if needs_candidate && desired.extent != Extent::Regained && !case.skips_trial(desired) {
         // A candidate takes time, in which the pods must not stay on content that has failed.
         take_back().unwrap_or_else(|| propose(context, head, desired))
     } else {
@@ -541,9 +542,10 @@ fn decide_active_rollout(
     // A return to the published content takes the change back, so it never waits.
     let has_successor = !is_desired
         && rollout.on_change == Some(OnChange::Finish)
-        && desired
-            .as_ref()
-            .is_ok_and(|new| !new.is_known_as(&head.hash, head.inputs.as_ref()));
+        && desired.as_ref().is_ok_and(|new| {
+            !new.is_known_as(&head.hash, head.inputs.as_ref())
+                && !Case::new(context, head).skips_trial(new)
+        });
     if !exists || !(is_desired || has_successor) || !rollout::is_plan_of(&active.plan, &rollout) {
         return supersede(head, active).into();
     }

@@ -14,6 +14,7 @@ use super::{
         archive::archived_as,
         fallback, good,
         rejected::{self, Rollback},
+        shared_undo,
     },
 };
 use crate::store::{Log, ObservedHead, PublishedHead};
@@ -109,7 +110,8 @@ impl NextHead<'_> {
             matches!(action, Action::Publish(_)) && inputs.workload.is_some();
         let is_change = head.restored.is_none()
             && before.is_some_and(|before| before.hash != head.hash || publishes_for_workload);
-        if is_change && bake::time(&rollout_of(spec), inputs).is_some() {
+        let is_undo = self.is_undo(action);
+        if is_change && !is_undo && bake::time(&rollout_of(spec), inputs).is_some() {
             head.rollout_state.baking_since = Some(inputs.now);
         }
         let state = &mut head.rollout_state;
@@ -137,11 +139,27 @@ impl NextHead<'_> {
         independent::record(spec, action, published, &mut head, (self.log, inputs));
         head.rollout_state.health.open_trial =
             passed::open_trial(spec, action, published, &head, self.log, inputs);
+        let was_undo =
+            before.is_some_and(|before| before.rollout_state.health.undo == Some(head.revision));
+        head.rollout_state.health.undo = (is_undo || was_undo).then_some(head.revision);
         head.freshness = spec.freshness.clone().unwrap_or_default();
         *head.template = HeadMetadata::of(spec);
         head.lamport = inputs.lamport(before.map_or(0, |before| before.lamport));
         head.term = inputs.term_after(before.map_or(0, |before| before.term));
         Some(head)
+    }
+
+    /// Whether an action goes back by the wish of a person, here or in a config whose files are
+    /// read.
+    fn is_undo(&self, action: &Action) -> bool {
+        match (action, self.before) {
+            _ if self.spec.workload.is_some() => false,
+            (Action::Restore { reason, .. }, _) => *reason == RestoreReason::Pinned,
+            (Action::Publish(desired), Some(before)) => {
+                shared_undo::skips_trial(self.spec, desired, (before, self.log), self.inputs)
+            }
+            _ => false,
+        }
     }
 
     /// Carries over what the next trial of a protected workload must know.

@@ -3,6 +3,7 @@
 //! Does not call the API server.
 
 pub mod account;
+mod compat;
 mod conditions;
 mod delivery;
 mod events;

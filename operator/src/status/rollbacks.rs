@@ -2,7 +2,8 @@
 
 use quorate_crds::{ContentStanding, DistributedConfig, RollbackCause, RolledBack, head::Head};
 
-use crate::{compat::reasons::before_next_try, decide::facts::words::rough_duration};
+use super::compat::before_next_try;
+use crate::decide::facts::words::rough_duration;
 
 /// Says when the content is tried again by itself.
 pub(super) fn next_try(head: &Head, rollback: &RolledBack) -> Option<String> {

@@ -27,6 +27,17 @@ pub struct Desired {
     pub keeps_rollback: bool,
     /// Which of the sources' changes it has.
     pub extent: Extent,
+    /// The undo in another config that it follows.
+    pub undo: Option<Undo>,
+}
+
+/// An `undo` or a `rollback` in a config whose files are read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Undo {
+    /// When that config published it.
+    pub at: Timestamp,
+    /// The hashes of earlier contents that differ from the desired one only in independent values.
+    pub alike: Vec<String>,
 }
 
 /// Which of the sources' changes some content has.
@@ -52,6 +63,7 @@ impl Desired {
             secrets: None,
             keeps_rollback: false,
             extent: Extent::Whole,
+            undo: None,
             bundle,
         }
     }

@@ -282,8 +282,11 @@ impl<'a> Finding<'a> {
     pub fn crash_loop(&self) -> Option<Verdict> {
         let loops = |witness: &&Witness<'_>| {
             let has_failed = matches!(witness.evidence, Evidence::Failed(_) | Evidence::Shared);
-            // A list shows only the last crash, but a run that began on the new files was not the first to end.
-            has_failed && (witness.crashes > 1 || witness.exposure.has_crashed_anew())
+            // A list shows only the last crash, but a run that began on the new files was not the
+            // first to end.
+            let has_failed_anew =
+                !witness.exposure.is_judged_by_start() && witness.exposure.failed_starts() > 0;
+            has_failed && (witness.crashes > 1 || has_failed_anew)
         };
         let looping: Vec<_> = self.witnesses.iter().filter(loops).collect();
         let (failed, total, allowed) = (looping.len(), self.witnesses.len(), self.allowed);

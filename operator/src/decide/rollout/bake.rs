@@ -64,7 +64,8 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
         }
         _ => false,
     };
-    if has_successor && rollout.strategy == Strategy::Immediate {
+    let is_undone = (context.desired.iter()).any(|desired| case.skips_trial(desired));
+    if has_successor && (rollout.strategy == Strategy::Immediate || is_undone) {
         return None;
     }
     let is_promoted = inputs.control.force_promote == Some(head.revision);

@@ -85,13 +85,20 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
         waiting: Vec::new(),
     };
     let timed_out = inputs.seconds_since(active.since) >= Times::REPORT_TIMEOUT;
-    let matches = among.matcher();
+    let (matches, victims) = (
+        among.matcher(),
+        Victims::of(inputs).filter(|victims| victims.obstacle().is_some()),
+    );
     for (pod, replica) in inputs
         .reporting()
         .filter(|(pod, _)| matches(&pod.placement))
     {
         let state = replica.refers_to(&active.proposal).then_some(replica.state);
-        if state == Some(ReplicaState::Rejected) {
+        // A pod that has kept a value of the last rollback refuses any files until it is replaced.
+        let is_stuck = state == Some(ReplicaState::Rejected)
+            && replica.reload.has_hook_worked
+            && victims.is_some_and(|victims| victims.has(pod));
+        if state == Some(ReplicaState::Rejected) && !is_stuck {
             tally.rejected.push(replica);
         }
         if !active.selects(&pod.uid, replica.created_at) || replica.is_stale() {
@@ -100,6 +107,7 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
         tally.selected += 1;
         match state {
             Some(ReplicaState::Applied) => tally.applied.push(pod),
+            Some(ReplicaState::Rejected) if is_stuck => tally.waiting.push(pod),
             Some(ReplicaState::Rejected) => {}
             _ if timed_out && replica.reload.revision.is_none() => tally.silent += 1,
             _ => tally.waiting.push(pod),
@@ -421,7 +429,10 @@ impl RunningStep<'_> {
                 progress,
             );
         }
-        progress.message = if waiting.is_empty() {
+        progress.is_held = self.aftermath.is_some();
+        progress.message = if let Some(aftermath) = &self.aftermath {
+            format!("{counts}; {aftermath}")
+        } else if waiting.is_empty() {
             format!(
                 "{counts}; {ignored} do not report, too many to ignore; times out in {}",
                 rough_duration(self.remaining)

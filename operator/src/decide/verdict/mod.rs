@@ -22,6 +22,7 @@ mod release;
 mod remedy;
 pub mod returns;
 pub mod second_vote;
+pub mod shared_undo;
 
 use std::borrow::Cow;
 
@@ -29,7 +30,9 @@ use quorate_crds::{Gate, RollbackCause, Rollout, RolloutState, head::Head};
 
 use self::gates::{Bake, GateResults};
 use super::{
-    facts::{Action, DecisionInput, RestartOutcome, RolloutInputs, Times, Verdict, rollout_of},
+    facts::{
+        Action, DecisionInput, Desired, RestartOutcome, RolloutInputs, Times, Verdict, rollout_of,
+    },
     pods::{self, Finding, Stage, rejections},
 };
 
@@ -63,6 +66,17 @@ impl<'a> Case<'a> {
     #[must_use]
     pub fn finding(&self) -> Finding<'a> {
         pods::of_head(&self.rollout, self.head, self.inputs)
+    }
+
+    /// Whether this content replaces the published revision at once, since it follows an undo.
+    #[must_use]
+    pub fn skips_trial(&self, desired: &Desired) -> bool {
+        shared_undo::skips_trial(
+            self.context.spec,
+            desired,
+            (self.head, self.context.log),
+            self.inputs,
+        )
     }
 
     /// Whether the content that the sources ask for has values of Secrets, which may be newer than

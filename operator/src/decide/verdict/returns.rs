@@ -72,6 +72,8 @@ pub fn is_open(head: &Head, times: Times, now: Timestamp) -> bool {
     let age = now.as_second() - rejected.rollback.at.as_second();
     match rejected.standing {
         _ if rejected.retry_at.is_some() => age < times.memory(),
+        // Without the right to evict, a broken pod stays until a person replaces it.
+        Standing::Blamed if rejected.doubt.is_some() => age < times.memory(),
         Standing::Blamed => age < times.observation(),
         Standing::Withdrawn => age < times.memory(),
         Standing::Final | Standing::Retried | Standing::Excused => false,

@@ -8,7 +8,7 @@ use quorate_crds::{ChangeOutcome as Outcome, ChangedSource, RolledBack, Workload
 use quorate_resolve::workload::Source;
 
 use crate::{
-    compat::reasons::before_next_try,
+    status::compat::before_next_try,
     status::{truncated, whole_seconds},
 };
 

@@ -100,7 +100,10 @@ fn events_once(trace: &Trace) -> Result<(), String> {
     let mut seen = BTreeSet::new();
     for event in trace.of("Event").map(|write| &write.after) {
         if ONCE.iter().any(|reason| event["reason"] == *reason) {
-            require!(seen.insert(event["note"].as_str()), "twice: {event}");
+            require!(
+                seen.insert((event["regarding"]["name"].as_str(), event["note"].as_str())),
+                "twice: {event}"
+            );
         }
     }
     Ok(())

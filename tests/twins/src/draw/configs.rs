@@ -9,7 +9,7 @@ use crate::scenario::{
 /// It is above the 32 bits from which `make soak` takes its seeds for protected workloads.
 pub const FIRST_SEED: u64 = 10_000_000_000;
 
-/// The percentage of the configs that have `spec.selector`, beside those with a Quorum. Another
+/// The percentage of the configs that have `spec.selector`, beside those that need one. Another
 /// number changes nothing else in any scenario.
 const WITH_SELECTOR: u64 = 50;
 
@@ -82,7 +82,8 @@ fn config(dice: &Dice, story: Story) -> Config {
     Config {
         rollout,
         reload,
-        has_selector: dice.percent(WITH_SELECTOR) || rollout == Rollout::Quorum,
+        has_selector: dice.percent(WITH_SELECTOR)
+            || matches!(rollout, Rollout::Quorum | Rollout::Immediate),
     }
 }
 

@@ -2,6 +2,7 @@
 //! make a good one look so. Each seed tells one story, and the odd seeds tell its control.
 
 mod second_events;
+mod undone_defaults;
 
 use std::{cell::Cell, rc::Rc, time::Duration};
 
@@ -24,7 +25,7 @@ use crate::{
 
 type Story = fn(&mut Stage<'_>) -> Outcome;
 
-const STORIES: [(&str, Story); 24] = [
+const STORIES: [(&str, Story); 25] = [
     ("each-workload", each_workload),
     ("slow-leak", slow_leak),
     ("second-change", second_change),
@@ -55,6 +56,7 @@ const STORIES: [(&str, Story); 24] = [
     ),
     ("refused-password", second_events::refused_password),
     ("revoked-password", second_events::revoked_password),
+    ("undone-defaults", undone_defaults::run),
 ];
 
 /// A world with a Deployment `web`.

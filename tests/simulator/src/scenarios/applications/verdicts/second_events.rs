@@ -193,9 +193,13 @@ pub fn kept_value(stage: &mut Stage<'_>) -> Outcome {
         "{}",
         status(stage.world)
     );
-    // An outage also makes a hook refuse both sets, but that ends by itself.
+    // A correction that follows at once waits for the replacement, and is never rolled back.
+    config::edit(stage.world, "sticky");
+    await_phase(stage.world, 15, "RolledBack")?;
     config::edit(stage.world, "good");
-    await_phase(stage.world, 60, "Published")?;
+    await_phase(stage.world, 90, "Published")?;
+    require!(stage.candidates() == 3, "{} candidates", stage.candidates());
+    // An outage also makes a hook refuse both sets, but that ends by itself.
     fs::write(BROKEN_HOOKS, "").unwrap();
     config::edit(stage.world, "good");
     await_phase(stage.world, 15, "RolledBack")?;
