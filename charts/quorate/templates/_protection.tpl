@@ -25,7 +25,7 @@ dyn(object).spec.strategy.type == dyn(oldObject).spec.strategy.type && ['maxSurg
 {{- range include "quorate.protection.kinds" . | splitList "," | compact }}
 {{- $resources = append $resources (printf "%ss" (lower .)) }}
 {{- end }}
-{{- $subjects := ternary (list "workload" "namespace" "pod" "config") list (gt (len $resources) 0) }}
+{{- $subjects := ternary (list "workload" "namespace" "pod") list (gt (len $resources) 0) }}
 {{- if has "deployments" $resources }}{{ $subjects = append $subjects "status" }}{{ end }}
 {{- range $subject := $subjects }}
 {{- with $ }}
@@ -49,8 +49,6 @@ dyn(object).spec.strategy.type == dyn(oldObject).spec.strategy.type && ['maxSurg
   rules:
   {{- if eq $subject "status" }}
   - {apiGroups: [apps], apiVersions: [v1], resources: [deployments/status], operations: [UPDATE], scope: Namespaced}
-  {{- else if eq $subject "config" }}
-  - {apiGroups: [quorate.io], apiVersions: ["*"], resources: [distributedconfigs], operations: [UPDATE], scope: Namespaced}
   {{- else }}
   - {apiGroups: [apps], apiVersions: [v1], resources: {{ toJson $resources }}, operations: [CREATE, UPDATE], scope: Namespaced}
   {{- end }}
@@ -76,12 +74,6 @@ dyn(object).spec.strategy.type == dyn(oldObject).spec.strategy.type && ['maxSurg
     expression: >-
       oldObject.?status.?conditions.orValue([]).exists(condition,
       condition.type == 'quorate.io/Accepted' && condition.?reason.orValue('') == 'ReleaseFailed')
-  {{- else if eq $subject "config" }}
-  - name: is-stalled-and-released-by-a-tool
-    expression: >-
-      has(oldObject.spec.workload) &&
-      oldObject.?status.?conditions.orValue([]).exists(condition, condition.type == 'Stalled' && condition.status == 'True') &&
-      (object.metadata.?annotations[?'meta.helm.sh/release-name'].hasValue() || object.metadata.?labels[?'kustomize.toolkit.fluxcd.io/name'].hasValue())
   {{- else if eq $subject "namespace" }}
   - name: has-no-stamp
     expression: "!object.spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue()"

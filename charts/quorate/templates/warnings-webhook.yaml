@@ -66,4 +66,25 @@ webhooks:
   {{- end }}
 {{- end }}
 {{- end }}
+# Helm reads a config's status right after it has applied the config. This holds that write until the
+# status is about the ConfigMaps and Secrets of the same release.
+- name: current-status.quorate.io
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  failurePolicy: Ignore
+  timeoutSeconds: 5
+  clientConfig:
+    service: {namespace: {{ .Release.Namespace }}, name: {{ $name }}, port: {{ .Values.injection.webhook.port }}, path: /await-status}
+  rules:
+  - {apiGroups: [quorate.io], apiVersions: ["*"], resources: [distributedconfigs], operations: [UPDATE], scope: Namespaced}
+  matchConditions:
+  {{- with .Values.operator.namespaces }}
+  - name: is-served
+    expression: {{ printf "request.namespace in %s" (toJson .) | quote }}
+  {{- end }}
+  - name: is-released-by-a-tool
+    expression: >-
+      request.userInfo.username != '{{ include "quorate.operatorUser" . }}' &&
+      !(dyn(request).?options.?fieldManager.orValue('') in ['quorate-plugin', 'kubectl-quorate']) &&
+      (object.metadata.?annotations[?'meta.helm.sh/release-name'].hasValue() || object.metadata.?labels[?'kustomize.toolkit.fluxcd.io/name'].hasValue())
 {{- end }}

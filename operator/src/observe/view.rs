@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use quorate_crds::{Cause, DistributedConfig};
+use quorate_crds::{Cause, DistributedConfig, HeadMetadata};
 use quorate_resolve::SourceRef;
 
 use super::{
@@ -43,7 +43,12 @@ pub async fn read_view(
     );
     let ((mut sources, mut unknown), mut snapshot) = (sources?, snapshot?);
     let mut view = sources.view(config);
-    if !sources.is_at_least(config, &snapshot.view) {
+    // A checksum of a ConfigMap in `spec.headTemplate` makes a deploy tool wait for this
+    // generation, whose status must then be about that ConfigMap and not about its cached
+    // predecessor.
+    let has_new_checksum =
+        (snapshot.head()).is_some_and(|head| *head.template != HeadMetadata::of(&config.spec));
+    if has_new_checksum || !sources.is_at_least(config, &snapshot.view) {
         let current = Box::pin(read_config(operator, &key)).await?;
         let Some(current) = current.filter(|current| has_same_intent(current, config)) else {
             return Ok(None);

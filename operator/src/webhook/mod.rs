@@ -1,10 +1,12 @@
 //! The admission webhooks: one injects sidecars, for clusters without mutating admission policies,
-//! one leads the pods of protected workloads to their copies, and one warns. Every replica serves
-//! them.
+//! one leads the pods of protected workloads to their copies, one warns, and one holds a deploy
+//! tool until a config's status is current. Every replica serves them.
 //!
-//! `rotation` and `protection` call the API server. An injection depends only on its request.
+//! `rotation`, `protection` and `current_status` call the API server. An injection depends only on
+//! its request.
 
 mod certificates;
+mod current_status;
 mod protection;
 mod review;
 mod rotation;
@@ -92,7 +94,8 @@ impl Webhook {
             .with_no_client_auth()
             .with_cert_resolver(rotation.clone());
         let tls = TlsAcceptor::from(Arc::new(tls));
-        let mut routes = routes(parameters, &operator.store.protections.kinds);
+        let mut routes = routes(parameters, &operator.store.protections.kinds)
+            .merge(current_status::routes(Arc::clone(operator), client.clone()));
         if operator.store.protections.is_enabled {
             routes = routes.merge(protection::routes(Arc::clone(operator), client.clone()));
         }

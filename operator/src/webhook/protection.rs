@@ -40,7 +40,6 @@ enum Subject {
     Pod,
     Workload { is_labelled: bool },
     Status,
-    Config,
 }
 
 struct Reviewer {
@@ -65,7 +64,6 @@ pub fn routes(operator: Arc<Operator>, client: Client) -> Router {
             route(Subject::Workload { is_labelled: true }),
         )
         .route("/protect-status", route(Subject::Status))
-        .route("/protect-config", route(Subject::Config))
         .with_state(Arc::new(Reviewer {
             operator,
             client: throttling::with_retries(client),
@@ -144,13 +142,6 @@ impl Reviewer {
                 Box::pin(admission.stamp([object, &request["oldObject"]], is_labelled)).await
             }
             Subject::Status => admit_status([object, &request["oldObject"]], Timestamp::now()),
-            Subject::Config => {
-                let name = request["name"].as_str().filter(|name| is_name(name));
-                if let Some(name) = name.filter(|_| request["dryRun"] != true) {
-                    Box::pin(admission.await_current_status(name)).await;
-                }
-                Vec::new()
-            }
             Subject::Pod if request["dryRun"] == true => Vec::new(),
             Subject::Pod => admission
                 .lead_to_copies(object)

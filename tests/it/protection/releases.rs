@@ -421,3 +421,56 @@ async fn helm_fails_for_a_bad_value_and_no_old_verdict_fails_its_correction() {
     story((&helm_4, rolls_back), json!({}), true).await;
     story((&helm_3, ["--atomic", "--timeout=15s"]), json!({}), false).await;
 }
+
+/// A change of the ConfigMap alone leaves the generation of its config as it is.
+#[tokio::test(flavor = "multi_thread")]
+async fn helm_gets_the_verdict_of_its_own_config_map() {
+    let fixture = fixture().await;
+    let helm = Helm::new(Some(&fixture.cluster.kubeconfig(0))).unwrap();
+    let env = with_sources(&fixture.cluster);
+    let chart = env.path("chart");
+    fs::create_dir_all(chart.join("templates")).unwrap();
+    let spec = json!({
+        "layers": [{"name": "own", "configMapRef": {"name": "app"}}],
+        "files": [{"path": "app.json"}],
+        "validation": {"rules": [{"rule": "has(self.port)"}]},
+    });
+    let files = [
+        (
+            "Chart",
+            json!({"apiVersion": "v2", "name": "app", "version": "0.1.0"}),
+        ),
+        (
+            "templates/map",
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "app"}, "data": {"{{ .Values.key }}": "{{ .Values.number }}"}}),
+        ),
+        (
+            "templates/config",
+            json!({"apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig", "metadata": {"name": "app"}, "spec": spec}),
+        ),
+    ];
+    for (name, object) in files {
+        fs::write(chart.join(format!("{name}.yaml")), object.to_string()).unwrap();
+    }
+    let chart = chart.display().to_string();
+    let deploy = |key: &str, number: u32| {
+        let values = format!("--set=key={key},number={number}");
+        helm.run(&[
+            "upgrade",
+            "--install",
+            "app",
+            &chart,
+            "-n",
+            &env.namespace,
+            &values,
+            "--wait",
+            "--timeout=2m",
+        ])
+    };
+    deploy("port", 80).unwrap();
+    for round in 1..=3 {
+        let failure = deploy("prot", 8000 + round).unwrap_err().to_string();
+        assert!(failure.contains("has(self.port)"), "{failure}");
+        deploy("port", 8000 + round).unwrap();
+    }
+}

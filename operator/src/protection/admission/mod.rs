@@ -6,7 +6,6 @@
 //! request only chooses a stored version of a protected workload, whose template says what is
 //! copied.
 
-mod config;
 mod content;
 mod pod;
 mod refusal;

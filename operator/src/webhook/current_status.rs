@@ -1,0 +1,141 @@
+//! Lets a deploy tool read the verdict of its own change.
+//!
+//! Helm 4 writes a ConfigMap, applies the unchanged config, and reads its status at once. The
+//! generation has not changed, so it cannot tell that this status is about the change before. The
+//! webhook therefore holds that write until the status is about the present sources. It admits
+//! every request, whatever goes wrong.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{Router, body::Body, extract::State, response::IntoResponse, routing::post};
+use http::StatusCode;
+use k8s_openapi::api::core::v1::{ConfigMap, Secret};
+use kube::{
+    Api, Client,
+    api::{ApiResource, DynamicObject},
+};
+use quorate_crds::DistributedConfig;
+use quorate_resolve::workload::is_name;
+use serde_json::json;
+use tokio::{
+    sync::Semaphore,
+    time::{sleep, timeout},
+};
+
+use super::{MAX_WAITING_BYTES, read_body, respond, review};
+use crate::{
+    Operator,
+    api::{ApiError, call, found},
+    store::TemplateKind,
+    workloads::resource,
+};
+
+/// The longest time that a write is held. The API server gives up after five seconds.
+const LONGEST_DELAY: Duration = Duration::from_secs(4);
+
+/// The pause between two looks at the status.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The most looks at the same time.
+const LOOKS: usize = 8;
+
+struct Holder {
+    operator: Arc<Operator>,
+    client: Client,
+    waiting_bytes: Semaphore,
+    turns: Semaphore,
+}
+
+/// The charts of earlier releases call `/protect-config`.
+pub fn routes(operator: Arc<Operator>, client: Client) -> Router {
+    Router::new()
+        .route("/await-status", post(answer))
+        .route("/protect-config", post(answer))
+        .with_state(Arc::new(Holder {
+            operator,
+            client,
+            waiting_bytes: Semaphore::new(MAX_WAITING_BYTES),
+            turns: Semaphore::new(LOOKS),
+        }))
+}
+
+async fn answer(
+    State(holder): State<Arc<Holder>>,
+    body: Body,
+) -> Result<impl IntoResponse, StatusCode> {
+    let (body, _waiting) = read_body(body, &holder.waiting_bytes).await?;
+    let (request, uid) = review::parse(&body)?;
+    let text = |field: &str| {
+        Some(
+            request[field]
+                .as_str()
+                .filter(|text| is_name(text))?
+                .to_owned(),
+        )
+    };
+    let config = text("namespace").zip(text("name"));
+    let config = config
+        .filter(|(namespace, _)| holder.operator.serves(namespace) && request["dryRun"] != true);
+    drop(request);
+    if let Some((namespace, name)) = config {
+        let current = async {
+            while holder
+                .has_old_status(&namespace, &name)
+                .await
+                .unwrap_or_default()
+            {
+                sleep(PAUSE).await;
+            }
+        };
+        let _ = timeout(LONGEST_DELAY, Box::pin(current)).await;
+    }
+    Ok(respond(&review::answer(&uid, json!({"allowed": true}))))
+}
+
+impl Holder {
+    /// Whether a source or the workload of a config has changed since its status was written. Any
+    /// replica may be called, so this reads the API server and not the caches of the leader.
+    async fn has_old_status(&self, namespace: &str, name: &str) -> Result<bool, ApiError> {
+        let _turn = self.turns.acquire().await;
+        let configs = Api::<DistributedConfig>::namespaced(self.client.clone(), namespace);
+        let config = found(
+            call(
+                || format!("get DistributedConfig {name}"),
+                configs.get(name),
+            )
+            .await,
+        )?;
+        let status = config.and_then(|config| config.status).unwrap_or_default();
+        for (object, observed) in &status.observed_sources {
+            let version = self.version(namespace, object).await?;
+            if version.is_some_and(|version| version != *observed) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// The version of `KIND NAMESPACE/NAME`, in the form of `status.observedSources`. Returns
+    /// `None` for what a release in this namespace does not write beside the config.
+    async fn version(&self, namespace: &str, object: &str) -> Result<Option<String>, ApiError> {
+        let [kind, of_namespace, name] = object.split([' ', '/']).collect::<Vec<_>>()[..] else {
+            return Ok(None);
+        };
+        let (resource, is_workload) = match (kind, kind.parse()) {
+            _ if of_namespace != namespace || !is_name(name) => return Ok(None),
+            ("ConfigMap", _) => (ApiResource::erase::<ConfigMap>(&()), false),
+            ("Secret", _) => (ApiResource::erase::<Secret>(&()), false),
+            (_, Ok(kind)) => (resource(TemplateKind::Workload(kind)), true),
+            (_, Err(_)) => return Ok(None),
+        };
+        let api = Api::<DynamicObject>::namespaced_with(self.client.clone(), namespace, &resource);
+        let read = found(call(|| format!("get {object}"), api.get_metadata(name)).await)?;
+        let metadata = read.map(|read| read.metadata).unwrap_or_default();
+        let version = if is_workload {
+            metadata.generation.map(|number| number.to_string())
+        } else {
+            metadata.resource_version
+        };
+        Ok(Some(version.unwrap_or_default()))
+    }
+}
