@@ -245,6 +245,7 @@ fn subjects(
             Duration::ZERO
         },
         is_required: false,
+        has_own_past: head.rollout_state.rollout.is_some() && groups.old.is_empty(),
     }
 }
 

@@ -78,7 +78,9 @@ pub(super) async fn mend(
     let mut unchecked = restarted::unasked(&rollout, head, &inputs);
     unchecked.extend(victims.into_iter().flat_map(Victims::unchecked));
     unchecked.retain(|_| !gates.is_empty());
-    let has_work = !unchecked.is_empty() || victims.and_then(Victims::obstacle).is_some();
+    let has_work = !unchecked.is_empty()
+        || victims
+            .is_some_and(|victims| victims.obstacle().is_some() || victims.down().next().is_some());
     unchecked.retain(|pod| last(pod) <= Some(latest));
     unchecked.sort_by_key(|pod| (last(pod), &pod.uid));
     unchecked.dedup_by_key(|pod| &pod.uid);

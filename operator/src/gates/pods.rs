@@ -35,6 +35,9 @@ pub struct Pods {
     pub warm_up: Duration,
     /// Whether failing requests hold a change even if the baseline has never served.
     pub is_required: bool,
+    /// Whether the changed pods have run without the revision, so that their counters stand in for
+    /// a baseline that is missing.
+    pub has_own_past: bool,
 }
 
 /// A pod that gates ask.

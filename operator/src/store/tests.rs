@@ -296,7 +296,7 @@ async fn gate_results_count_for_their_own_step_only() {
     assert_eq!(store.start_gates(&key("a"), &of(0), &due), due);
     assert!(store.start_gates(&key("a"), &of(0), &due).is_empty());
     store.amend_gate((&key("a"), &of(0)), "smoke", |state| {
-        state.record(failed(), jiff::Timestamp::now())
+        state.record(failed(), jiff::Timestamp::now());
     });
     assert_eq!(
         store.step_state(&key("a")).unwrap().gates["smoke"].failures,
@@ -305,7 +305,7 @@ async fn gate_results_count_for_their_own_step_only() {
     assert_eq!(store.start_gates(&key("a"), &of(0), &due), due);
     store.keep_step_state(&key("a"), of(1));
     store.amend_gate((&key("a"), &of(0)), "smoke", |state| {
-        state.record(failed(), jiff::Timestamp::now())
+        state.record(failed(), jiff::Timestamp::now());
     });
     assert!(store.step_state(&key("a")).unwrap().gates.is_empty());
 }
@@ -321,7 +321,7 @@ async fn only_consecutive_failures_of_a_gate_count() {
     let failed = || Err(GateError::Result("503".into()));
     for (result, failures) in [(failed(), 1), (failed(), 2), (Ok(None), 0), (failed(), 1)] {
         store.amend_gate((&key("a"), &step), "smoke", |state| {
-            state.record(result, jiff::Timestamp::now())
+            state.record(result, jiff::Timestamp::now());
         });
         let gates = store.step_state(&key("a")).unwrap().gates;
         assert_eq!(gates["smoke"].failures, failures);

@@ -125,9 +125,13 @@ impl Choice<'_> {
         let victims = Victims::of(inputs);
         if victims.is_some_and(Victims::are_most_pods_down) {
             // The few pods that still serve are not put at risk before the others.
-            let is_ready =
-                |uid: &String| inputs.pods.iter().any(|pod| pod.ready && pod.uid == *uid);
-            ranked.sort_by_cached_key(|(.., uid)| is_ready(uid));
+            let ready: BTreeSet<_> = inputs
+                .pods
+                .iter()
+                .filter(|pod| pod.ready)
+                .map(|pod| &pod.uid)
+                .collect();
+            ranked.sort_by_key(|(.., uid)| ready.contains(uid));
         }
         let Some(victims) = victims.filter(|all| all.obstacle().is_some()) else {
             return add(mode, index, (&ranked, needed), inputs);

@@ -22,6 +22,10 @@ const MAX_SERIES: usize = 16;
 /// The default of `tolerance`, in percentage points.
 const TOLERANCE: f64 = 2.0;
 
+/// The seconds that stand for the age of a counter. They are so many that no rule finds a drop in
+/// the rate of requests, and only the shares of errors are compared.
+const UNKNOWN_UPTIME: f64 = 1e9;
+
 /// The totals of a pod, and whether it lacks the gate's counters of errors.
 pub type Answer = Result<(Totals, bool), String>;
 
@@ -38,6 +42,8 @@ pub struct Round<'a> {
     pub warm_up: Duration,
     /// Whether failing requests hold the revision even if the others have never served.
     pub is_required: bool,
+    /// Whether the pods that have the revision have run without it.
+    pub has_own_past: bool,
     /// The time of the check.
     pub now: Instant,
 }
@@ -77,6 +83,9 @@ struct Growth {
 impl History {
     /// Adds the interval since the last check.
     pub fn record(&mut self, round: &Round<'_>) {
+        if round.has_own_past && self.pods.is_empty() {
+            self.remember_past(round.changed);
+        }
         let mut before = std::mem::take(&mut self.pods);
         let changed = self.grow(&mut before, round.changed, round);
         let baseline = self.grow(&mut before, round.baseline, round).all;
@@ -124,6 +133,25 @@ impl History {
                 self.has_been_better |= reversed.is_clearly_worse()
                     && reversed.last().seen(Count::with_refusals).excess() > 0.0;
             }
+        }
+    }
+
+    /// Takes what pods have served before the first check for the baseline, as for the only pod of
+    /// a workload.
+    fn remember_past(&mut self, answers: &Answers<'_>) {
+        let totals = answers
+            .iter()
+            .filter_map(|(_, answer)| answer.as_ref().ok());
+        for (name, total) in totals.flat_map(|(totals, _)| totals).take(MAX_SERIES) {
+            let series = &mut self.counters.entry(name.clone()).or_default().series;
+            series.note_lifetime(*total);
+            series.push(Interval {
+                changed: Count::default(),
+                baseline: Count {
+                    seconds: UNKNOWN_UPTIME,
+                    ..*total
+                },
+            });
         }
     }
 

@@ -90,6 +90,7 @@ pub async fn check(
         baseline: &baseline,
         warm_up: pods.warm_up,
         is_required: pods.is_required,
+        has_own_past: pods.has_own_past,
         now: Instant::now(),
     };
     history.record(&round);

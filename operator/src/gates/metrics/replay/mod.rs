@@ -40,6 +40,7 @@ struct Replay {
     is_default: bool,
     has_canary: bool,
     has_old_pods: bool,
+    has_own_past: bool,
 }
 
 impl Replay {
@@ -55,6 +56,7 @@ impl Replay {
             is_default,
             has_canary: true,
             has_old_pods: true,
+            has_own_past: false,
         }
     }
 
@@ -76,6 +78,7 @@ impl Replay {
             baseline,
             warm_up: Duration::from_secs(if self.is_default { 20 } else { 0 }),
             is_required: !self.is_default,
+            has_own_past: self.has_own_past,
             now: self.now,
         };
         self.now += Duration::from_secs(5);
@@ -145,6 +148,19 @@ fn no_data_is_no_verdict() {
     replay.has_old_pods = false;
     says(&replay.repeat(9, good(50), IDLE), "has no baseline");
     says(&replay.repeat(9, broken(50), IDLE), "Failing");
+}
+
+#[test]
+fn the_only_pod_is_compared_with_its_own_past() {
+    let after = |past, now| {
+        let mut replay = Replay::new(false);
+        (replay.has_old_pods, replay.has_own_past) = (false, true);
+        replay.serve([past, IDLE, IDLE]).unwrap_err();
+        replay.repeat(6, now, IDLE)
+    };
+    says(&after(good(500), broken(50)), "Worse");
+    says(&after(good(500), good(50)), "Ok(");
+    says(&after(IDLE, broken(50)), "Failing");
 }
 
 #[test]
