@@ -116,6 +116,9 @@ pub struct OpenTrial {
 pub struct RejectedParts {
     /// Salted digests: one for each independent source, or one for all other inputs.
     pub parts: BTreeSet<String>,
+    /// For an edit, the digests of the new independent values that were tried together with it.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub beside: BTreeSet<String>,
     /// The rollback.
     pub rollback: RolledBack,
 }
@@ -320,6 +323,11 @@ pub enum Doubt {
     BrokenBefore,
     /// Its reload hook refused the old files too, as it would in an outage.
     OldFilesRefused,
+    /// The pod became ready again by itself while it still had the change.
+    RecoveredWithIt,
+    /// The change had an edit and an independent value, and pods have failed with the value
+    /// alone too.
+    ValueFailsAlone,
     /// Another version of the operator has recorded a doubt that this one cannot tell.
     #[serde(other)]
     Unknown,

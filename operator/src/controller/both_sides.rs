@@ -46,8 +46,9 @@ pub(super) struct BothSides {
     has_ever_passed: bool,
     /// Whether a wrong answer about the old pods may be an echo of the change that was rolled back.
     may_echo: bool,
-    /// Whether the change has left all pods, so that only the old side counts.
-    is_rolled_back: bool,
+    /// Whether only the old side of a comparison counts: the change has left all pods, or no canary
+    /// pod is fit to be read yet, which a required gate must wait for.
+    lacks_new_side: bool,
     is_protected: bool,
     /// The circumstances, without any answer.
     answers: Answers,
@@ -82,6 +83,11 @@ impl BothSides {
             ..subjects(&groups, (rollout, head), inputs)
         };
         let lacks_pods = gate.needs_pods() && pods.changed.is_empty();
+        let awaits_canary = is_required
+            && state.rollout.is_some()
+            && !groups.new.is_empty()
+            && pods.changed.is_empty()
+            && gate.metrics.is_some();
         let has_no_working_pod = is_protected && pods::working_times(head, inputs).next().is_none();
         Self {
             pods: concerned(gate, pods),
@@ -93,7 +99,7 @@ impl BothSides {
             // A query may look back for minutes.
             may_echo: gate.prometheus.is_some()
                 && rollback.is_some_and(|rejected| rejected.cause == Some(RollbackCause::Gate)),
-            is_rolled_back: rollback.is_some(),
+            lacks_new_side: rollback.is_some() || awaits_canary,
             is_protected,
             answers: Answers {
                 digest: digest(gate),
@@ -165,7 +171,7 @@ impl BothSides {
         };
         let is_answered =
             old == Some(OldAnswer::Wrong) || matches!(new, Some(Err(GateError::Pod { .. })));
-        let new = if self.is_rolled_back { None } else { new };
+        let new = if self.lacks_new_side { None } else { new };
         (new.is_some() || old_pass.is_some()).then_some(Answers {
             new,
             old_pass,

@@ -10,19 +10,21 @@
 //! | edit 1, password 1 | edit 3, password 2 | edit 2; password 2 | edit 3, password 1 |
 //!
 //! If an edit and a value go back together, by a rollback or a pin, the edit gets the blame, and
-//! the value a try of its own.
+//! the value a try of its own. If the pods fail with that value alone too, the edit gets another
+//! try once the value is published or rejected.
 
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use quorate_crds::{
-    AppliedPin, ContentStanding, DistributedConfigSpec, RejectedParts, RolledBack, RolloutState,
-    head::Head,
+    AppliedPin, ContentStanding, DistributedConfigSpec, Doubt, RejectedContent, RejectedParts,
+    RollbackCause, RolledBack, RolloutState, head::Head,
 };
 use quorate_resolve::inputs::Parts;
 
 use super::{
-    facts::{Action, Extent, RestoreReason, RolloutInputs, Times},
+    facts::{Action, Desired, Extent, RestoreReason, RolloutInputs, Times},
+    pods::{self, Exposure},
     verdict::{archive::archived_as, offers, rejected},
 };
 use crate::store::Log;
@@ -82,6 +84,7 @@ impl Comparison<'_> {
         {
             self.record_rollback(&mut state, rollback, content);
         }
+        self.release_edit(&mut state);
         let all = &mut state.health.rejected_parts;
         let mut room = 0..if published == written {
             0
@@ -110,6 +113,30 @@ impl Comparison<'_> {
         state
     }
 
+    /// Ends the rollback of an edit that a value has dragged along, once that value is out of the
+    /// way.
+    fn release_edit(&self, state: &mut RolloutState) {
+        let is_open = |(_, part): (_, &String)| self.rejection(&[part.clone()].into()).is_none();
+        let is_dragged = |content: &&RejectedContent| {
+            content.doubt == Some(Doubt::ValueFailsAlone) && !content.standing.has_returned()
+        };
+        let Some(edit) = state
+            .health
+            .rejected
+            .iter()
+            .find(is_dragged)
+            .map(|content| content.rollback.clone())
+        else {
+            return;
+        };
+        if state.rollout.is_none() && !self.new_values().any(is_open) {
+            (state.health.rejected_parts).retain(|known| known.rollback.revision != edit.revision);
+            rejected::amend(state, &edit.hash, |content| {
+                (content.standing, content.retries) = (ContentStanding::Retried, 1);
+            });
+        }
+    }
+
     /// Blames the last rollback on parts of its content, unless the head does so already.
     fn record_rollback(&self, state: &mut RolloutState, rollback: &RolledBack, content: &Parts) {
         let parts = self.blamed(content);
@@ -124,7 +151,9 @@ impl Comparison<'_> {
         }
         if content.edit == self.published.edit {
             offers::schedule(state, rollback, self.times);
+            doubt_edit(state, |values| !values.is_disjoint(&parts));
         }
+        let beside = &(&content.all() - &self.published.all()) - &parts;
         let reason = rollback.reason.chars().take(MAX_REASON).collect();
         let rollback = RolledBack {
             reason,
@@ -132,7 +161,14 @@ impl Comparison<'_> {
         };
         let all = &mut state.health.rejected_parts;
         all.retain(|known| known.parts != parts);
-        all.insert(0, RejectedParts { parts, rollback });
+        all.insert(
+            0,
+            RejectedParts {
+                parts,
+                beside,
+                rollback,
+            },
+        );
     }
 
     /// The rollback that keeps content with these parts from the pods.
@@ -231,6 +267,54 @@ pub fn carry_over(head: &Head, rollback: &RolledBack, hash: &str) -> RolloutStat
         }
     }
     state
+}
+
+/// Notes that the last rollback, if it was that of an edit beside such values, may have been their
+/// fault.
+fn doubt_edit(state: &mut RolloutState, are_meant: impl Fn(&Choice) -> bool) {
+    let health = &mut *state.health;
+    let Some(edit) = health
+        .rejected_parts
+        .first()
+        .filter(|edit| are_meant(&edit.beside))
+    else {
+        return;
+    };
+    for content in &mut health.rejected {
+        let is_first_try = content.retries == 0 && content.cause != Some(RollbackCause::Aborted);
+        if content.rollback.revision == edit.rollback.revision && is_first_try {
+            content.doubt = Some(Doubt::ValueFailsAlone);
+        }
+    }
+}
+
+/// The state which records that a pod stays down on a candidate with independent values alone, after
+/// it had failed with those values beside an edit.
+#[must_use]
+pub fn note_failing_value(
+    head: &Head,
+    desired: &Desired,
+    inputs: &RolloutInputs,
+) -> Option<RolloutState> {
+    let active = head.rollout_state.rollout.as_ref()?;
+    let canaries = pods::canaries(active, inputs);
+    let stays_down = |canary: &Exposure<'_>| {
+        let health = &canary.pod.health;
+        let has_waited = health.listed_at - canary.since >= Times::GRACE + health.probes.recovery;
+        // A pod that waits for its next start has yet to show anything of the value.
+        let has_tried = !health.is_backing_off || canary.has_crashed_anew();
+        has_waited
+            && has_tried
+            && health
+                .lasting()
+                .is_some_and(|down| down.from <= canary.since)
+    };
+    if desired.extent != Extent::Partial || !canaries.iter().any(stays_down) {
+        return None;
+    }
+    let mut state = head.rollout_state.clone();
+    doubt_edit(&mut state, |values| !values.is_empty());
+    (state != head.rollout_state).then_some(state)
 }
 
 /// Completes the head that an action has made of `before`.

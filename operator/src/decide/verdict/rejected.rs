@@ -14,7 +14,7 @@ use crate::{
     decide::{
         facts::{DecisionInput, Desired, RolloutInputs, Times, Verdict, proofs},
         pods::{
-            Finding, Victims,
+            Exposure, Finding, Victims,
             stage::{is_at_work, running_for},
         },
     },
@@ -124,16 +124,21 @@ impl Rollback<'_> {
     }
 
     fn doubt(&self, hash: &str) -> Option<Doubt> {
-        let was_victim =
-            |pod: &Pod| Victims::of(self.inputs).is_some_and(|victims| victims.has(pod));
-        match self.stuck_pods(hash).next() {
-            _ if self.cause == RollbackCause::Aborted => None,
-            Some(pod) if was_victim(pod) => Some(Doubt::BrokenBefore),
-            Some(_) => Some(Doubt::OldFilesRefused),
-            None => self
-                .finding
-                .has_only_old_failures()
-                .then_some(Doubt::BrokenBefore),
+        let has_recovered = |failed: Exposure<'_>| {
+            failed.pod.ready
+                && failed.pod.health.origin.is_none()
+                && failed.incidents().count() == 1
+        };
+        if self.cause == RollbackCause::Aborted {
+            None
+        } else if self.stuck_pods(hash).next().is_some() {
+            Some(Doubt::OldFilesRefused)
+        } else if self.finding.has_only_old_failures() {
+            Some(Doubt::BrokenBefore)
+        } else if self.cause == RollbackCause::Unready && self.finding.failed().all(has_recovered) {
+            Some(Doubt::RecoveredWithIt)
+        } else {
+            None
         }
     }
 
@@ -358,7 +363,7 @@ pub fn carry_over(state: &mut RolloutState, revision: i64, hash: &str) {
 }
 
 /// Changes what is remembered of some content, and of all that its rollback was carried over to.
-pub(super) fn amend(state: &mut RolloutState, hash: &str, change: impl Fn(&mut RejectedContent)) {
+pub(crate) fn amend(state: &mut RolloutState, hash: &str, change: impl Fn(&mut RejectedContent)) {
     state.rolled_back = None;
     let revision = state
         .rejected(hash)

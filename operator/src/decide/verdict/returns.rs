@@ -128,8 +128,10 @@ pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<Return> {
     let awaits_offer = rejected.offered_since.is_some()
         && (rejected.retry_at.is_some() || rejected.standing.has_returned());
     if awaits_offer && !aftermath.are_pinned() {
-        return offers::is_due(rejected, aftermath.old_content_fails(), inputs)
-            .then_some(Return::Offer);
+        // An offer must not overtake a revision that the pods are still reloading.
+        let has_settled = inputs.seconds_since(head.decided_at).cast_signed() >= Times::REPORT_LAG;
+        let is_due = has_settled && offers::is_due(rejected, aftermath.old_content_fails(), inputs);
+        return is_due.then_some(Return::Offer);
     }
     let standing = if aftermath.has_gone_before_its_server() {
         (!awaits_take_back(rollback, inputs)).then_some(Standing::Retried)
@@ -319,13 +321,22 @@ impl<'a> Aftermath<'a> {
         self.has_waited() || gates.all(|gate| gate.old_failing_for().is_none())
     }
 
-    /// Whether a gate went on failing with the old files, and the same containers pass it now.
+    /// Whether a gate went on failing with the old files, and a container that has kept running
+    /// passes it now. A restart may be what has cured any other, unless its successor has met the
+    /// outage too.
     fn has_outlasted_a_gate_failure(&self) -> bool {
         let is_first_try = self.rejected.retries == 0 && self.rejected.excuses == 0;
         let has_failed_too = self.gates.as_ref().is_some_and(OldContent::has_failed_too);
-        let has_kept_running =
-            |witness: &Exposure<'_>| witness.pod.health.start.running_since < Some(self.since);
-        is_first_try && has_failed_too && self.witnesses.iter().all(has_kept_running)
+        let victims = Victims::of(self.case.inputs);
+        let has_recovered = |witness: &Exposure<'_>| {
+            witness.pod.health.start.running_since < Some(self.since)
+                && victims.is_none_or(|victims| victims.damage(witness.pod).is_none())
+        };
+        let was_outage = self.witnesses.iter().any(has_recovered)
+            || self
+                .successors()
+                .any(|pod| self.has_struggled_to_start(pod));
+        is_first_try && has_failed_too && was_outage
     }
 
     /// Whether the pods with a sidecar have shown since the rollback that the change was not what
@@ -344,17 +355,22 @@ impl<'a> Aftermath<'a> {
             Some(Doubt::OldFilesRefused) => {
                 !victims.is_empty() && victims.iter().all(reloads_again)
             }
-            Some(Doubt::Unknown) | None => false,
+            Some(Doubt::RecoveredWithIt) => true,
+            Some(Doubt::ValueFailsAlone | Doubt::Unknown) | None => false,
         };
-        // A single pod has no peers that would have shown an outage, so less evidence must do.
-        let patience = if self.witnesses.len() == 1 {
-            Times::GRACE
-        } else {
-            Times::STILL_DOWN
+        // An application that is told of new files has no reason to be slow with the old ones. A
+        // single pod has no peers that would have shown an outage, so less evidence must do there
+        // too.
+        let patience = |victim: Exposure<'_>| {
+            if victim.pod.health.is_told || self.witnesses.len() == 1 {
+                Times::GRACE
+            } else {
+                Times::RECOVERY
+            }
         };
         is_doubt_confirmed
             || self.most_victims(|victim| {
-                victim.has_crashed_anew() || has_stayed_down(victim, patience)
+                victim.has_crashed_anew() || has_stayed_down(victim, patience(victim))
             })
             || self
                 .successors()

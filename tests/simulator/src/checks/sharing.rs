@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use quorate_crds::{head::Head, names};
+use quorate_crds::{Doubt, head::Head, names};
 use quorate_testing::{history::Check, require};
 
 use super::{heads, values};
@@ -68,7 +68,14 @@ fn rejected_edit_stays(trace: &Trace) -> Result<(), String> {
             .collect::<BTreeSet<_>>()
             .len()
             == 1;
-        if rejected["badEdit"] != true || !is_unique {
+        // An edit gets another try if the value beside it has failed alone too.
+        let mut records = trace
+            .heads()
+            .flat_map(|(_, head)| &head.rollout_state.health.rejected);
+        let is_doubted = records.any(|content| {
+            content.rollback.revision == revision && content.doubt == Some(Doubt::ValueFailsAlone)
+        });
+        if rejected["badEdit"] != true || !is_unique || is_doubted {
             continue;
         }
         let own = trace

@@ -25,7 +25,7 @@ use crate::{
 
 type Story = fn(&mut Stage<'_>) -> Outcome;
 
-const STORIES: [(&str, Story); 25] = [
+const STORIES: [(&str, Story); 26] = [
     ("each-workload", each_workload),
     ("slow-leak", slow_leak),
     ("second-change", second_change),
@@ -57,6 +57,10 @@ const STORIES: [(&str, Story); 25] = [
     ("refused-password", second_events::refused_password),
     ("revoked-password", second_events::revoked_password),
     ("undone-defaults", undone_defaults::run),
+    (
+        "edit-beside-a-password",
+        second_events::edit_beside_a_password,
+    ),
 ];
 
 /// A world with a Deployment `web`.
@@ -71,7 +75,9 @@ struct Stage<'a> {
 
 pub fn run(world: &mut World) {
     world.end_faults();
-    let turn = usize::try_from(world.seed % 100).unwrap();
+    // Each thousand has fifty such seeds, and goes on with the stories where the one before has
+    // ended.
+    let turn = usize::try_from(world.seed / 1000 * 50 + world.seed % 100).unwrap();
     let (name, story) = STORIES[turn / 2 % STORIES.len()];
     let mut stage = Stage {
         world,
@@ -427,8 +433,8 @@ fn bad_start(stage: &mut Stage<'_>) -> Outcome {
     stage.begin(&canary(), false);
     let good = stage.hash()?;
     stage.publish("bad start")?;
-    stage.shows("untried")?;
     stage.pass(60);
+    stage.shows("untried")?;
     stage.may_fail_over();
     stage.replace_a_pod();
     if stage.is_control {

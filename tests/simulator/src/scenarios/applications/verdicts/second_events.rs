@@ -365,3 +365,34 @@ pub fn revoked_password(stage: &mut Stage<'_>) -> Outcome {
     Database::accept(&[&new], Login::InProbe);
     stage.ends_with_password(300, &new)
 }
+
+/// An edit that has failed beside an early password arrives after it. One that is itself to blame
+/// stays away.
+pub fn edit_beside_a_password(stage: &mut Stage<'_>) -> Outcome {
+    stage.begin_with(2, &canary());
+    stage.make_the_secret_independent();
+    let (old, new) = stage.rotate_early(Login::InProbe);
+    if stage.is_control {
+        Database::accept(&[&old, &new], Login::InProbe);
+    }
+    stage.pass(3);
+    let mut layers = stage.world.get("DistributedConfig", "web")["spec"]["layers"].clone();
+    layers[0]["inline"]["quality"] = if stage.is_control { "unready" } else { "fine" }.into();
+    config::patch(stage.world, json!({"layers": layers}));
+    stage.pass(60);
+    Database::accept(&[&old, &new], Login::InProbe);
+    stage.pass(200);
+    let published = values(config::head(stage.world)?);
+    let quality = if stage.is_control { "good" } else { "fine" };
+    require!(
+        published["password"] == new && published["quality"] == quality,
+        "{}",
+        status(stage.world)
+    );
+    require!(
+        !stage.is_control || stage.candidates() == 3,
+        "{} candidates",
+        stage.candidates()
+    );
+    Ok(())
+}
