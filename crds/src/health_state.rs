@@ -325,9 +325,8 @@ pub enum Doubt {
     OldFilesRefused,
     /// The pod became ready again by itself while it still had the change.
     RecoveredWithIt,
-    /// The change had an edit and an independent value, and pods have failed with the value
-    /// alone too.
-    ValueFailsAlone,
+    /// The change is an edit, and the pods may have failed for an early or a revoked password.
+    DuringRotation,
     /// Another version of the operator has recorded a doubt that this one cannot tell.
     #[serde(other)]
     Unknown,

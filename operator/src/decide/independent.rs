@@ -10,8 +10,8 @@
 //! | edit 1, password 1 | edit 3, password 2 | edit 2; password 2 | edit 3, password 1 |
 //!
 //! If an edit and a value go back together, by a rollback or a pin, the edit gets the blame, and
-//! the value a try of its own. If the pods fail with that value alone too, the edit gets another
-//! try once the value is published or rejected.
+//! the value a try of its own. The edit gets another try once that value is published or rejected,
+//! if the value fails alone too, or if the edit failed on a canary while the value was new.
 
 use std::collections::BTreeSet;
 
@@ -23,8 +23,7 @@ use quorate_crds::{
 use quorate_resolve::inputs::Parts;
 
 use super::{
-    facts::{Action, Desired, Extent, RestoreReason, RolloutInputs, Times},
-    pods::{self, Exposure},
+    facts::{Action, Extent, RestoreReason, RolloutInputs, Times},
     verdict::{archive::archived_as, offers, rejected},
 };
 use crate::store::Log;
@@ -118,7 +117,7 @@ impl Comparison<'_> {
     fn release_edit(&self, state: &mut RolloutState) {
         let is_open = |(_, part): (_, &String)| self.rejection(&[part.clone()].into()).is_none();
         let is_dragged = |content: &&RejectedContent| {
-            content.doubt == Some(Doubt::ValueFailsAlone) && !content.standing.has_returned()
+            content.doubt == Some(Doubt::DuringRotation) && !content.standing.has_returned()
         };
         let Some(edit) = state
             .health
@@ -129,12 +128,29 @@ impl Comparison<'_> {
         else {
             return;
         };
-        if state.rollout.is_none() && !self.new_values().any(is_open) {
+        // An edit that has failed with the old values would meet the same again until the new ones
+        // work.
+        let mut known = state.health.rejected_parts.iter();
+        let had_new_values =
+            known.any(|known| known.rollback.revision == edit.revision && !known.beside.is_empty());
+        let waits = self
+            .new_values()
+            .any(|value| !had_new_values || is_open(value));
+        if state.rollout.is_none() && !waits {
             (state.health.rejected_parts).retain(|known| known.rollback.revision != edit.revision);
             rejected::amend(state, &edit.hash, |content| {
                 (content.standing, content.retries) = (ContentStanding::Retried, 1);
             });
         }
+    }
+
+    /// Whether canary pods have stopped working, as they also do with a password that is not valid
+    /// yet or not any more. Another try then costs no more than a canary.
+    fn has_failed_on_a_canary(&self, rollback: &RolledBack) -> bool {
+        use RollbackCause::{Crashed, Gate, NeverWorked, SharedOutage, Unready};
+        let cause = self.head.rollout_state.rollback_cause(rollback);
+        rollback.revision > self.head.revision
+            && matches!(cause, Crashed | Gate | NeverWorked | SharedOutage | Unready)
     }
 
     /// Blames the last rollback on parts of its content, unless the head does so already.
@@ -151,7 +167,16 @@ impl Comparison<'_> {
         }
         if content.edit == self.published.edit {
             offers::schedule(state, rollback, self.times);
-            doubt_edit(state, |values| !values.is_disjoint(&parts));
+            let edit = state
+                .health
+                .rejected_parts
+                .first()
+                .filter(|edit| !edit.beside.is_disjoint(&parts));
+            if let Some(revision) = edit.map(|edit| edit.rollback.revision) {
+                doubt_edit(state, revision);
+            }
+        } else if self.new_values().next().is_some() && self.has_failed_on_a_canary(rollback) {
+            doubt_edit(state, rollback.revision);
         }
         let beside = &(&content.all() - &self.published.all()) - &parts;
         let reason = rollback.reason.chars().take(MAX_REASON).collect();
@@ -269,52 +294,15 @@ pub fn carry_over(head: &Head, rollback: &RolledBack, hash: &str) -> RolloutStat
     state
 }
 
-/// Notes that the last rollback, if it was that of an edit beside such values, may have been their
-/// fault.
-fn doubt_edit(state: &mut RolloutState, are_meant: impl Fn(&Choice) -> bool) {
-    let health = &mut *state.health;
-    let Some(edit) = health
-        .rejected_parts
-        .first()
-        .filter(|edit| are_meant(&edit.beside))
-    else {
-        return;
-    };
-    for content in &mut health.rejected {
+/// Notes that a value may be to blame for the rollback of this edit, unless it has had its second
+/// try.
+fn doubt_edit(state: &mut RolloutState, revision: i64) {
+    for content in &mut state.health.rejected {
         let is_first_try = content.retries == 0 && content.cause != Some(RollbackCause::Aborted);
-        if content.rollback.revision == edit.rollback.revision && is_first_try {
-            content.doubt = Some(Doubt::ValueFailsAlone);
+        if content.rollback.revision == revision && is_first_try {
+            content.doubt = Some(Doubt::DuringRotation);
         }
     }
-}
-
-/// The state which records that a pod stays down on a candidate with independent values alone, after
-/// it had failed with those values beside an edit.
-#[must_use]
-pub fn note_failing_value(
-    head: &Head,
-    desired: &Desired,
-    inputs: &RolloutInputs,
-) -> Option<RolloutState> {
-    let active = head.rollout_state.rollout.as_ref()?;
-    let canaries = pods::canaries(active, inputs);
-    let stays_down = |canary: &Exposure<'_>| {
-        let health = &canary.pod.health;
-        let has_waited = health.listed_at - canary.since >= Times::GRACE + health.probes.recovery;
-        // A pod that waits for its next start has yet to show anything of the value.
-        let has_tried = !health.is_backing_off || canary.has_crashed_anew();
-        has_waited
-            && has_tried
-            && health
-                .lasting()
-                .is_some_and(|down| down.from <= canary.since)
-    };
-    if desired.extent != Extent::Partial || !canaries.iter().any(stays_down) {
-        return None;
-    }
-    let mut state = head.rollout_state.clone();
-    doubt_edit(&mut state, |values| !values.is_empty());
-    (state != head.rollout_state).then_some(state)
 }
 
 /// Completes the head that an action has made of `before`.

@@ -582,12 +582,6 @@ fn decide_active_rollout(
             since: inputs.now,
             ..active.clone()
         }),
-        RolloutOutcome::Wait
-            if let Ok(desired) = desired
-                && let Some(state) = independent::note_failing_value(head, desired, inputs) =>
-        {
-            Action::UpdateRollout(Box::new(state))
-        }
         RolloutOutcome::Wait if confirmation == Confirmation::Due => update(active.clone()),
         RolloutOutcome::Wait => Action::NoOp(NoOpReason::Progressing),
         _ if !inputs.relisted => Action::Relist,

@@ -109,17 +109,22 @@ impl<'a> Victims<'a> {
         self.staying().filter(|pod| !pod.ready).count() * 2 > self.staying().count()
     }
 
-    /// Why no healthy pod may try a candidate now.
-    #[must_use]
-    pub fn obstacle(self) -> Option<String> {
-        let all = self.inputs.victims.as_ref()?.pods.len();
+    /// The victims that are still broken, and the successors that have yet to become ready.
+    pub fn awaited(self) -> impl Iterator<Item = &'a Pod> {
+        let all = self.inputs.victims.as_ref().map_or(0, |all| all.pods.len());
         let awaits_successors =
             self.is_recent() && self.staying().filter(|pod| self.has(pod)).count() < all;
-        let starting = self.staying().filter(|pod| {
+        let starting = self.staying().filter(move |pod| {
             let is_down = pod.health.is_pending || pod.health.lasting().is_some();
             awaits_successors && is_down && self.is_successor(pod)
         });
-        let names = name_list(self.down().chain(starting).map(|pod| pod.name.as_str()));
+        self.down().chain(starting)
+    }
+
+    /// Why no healthy pod may try a candidate now.
+    #[must_use]
+    pub fn obstacle(self) -> Option<String> {
+        let names = name_list(self.awaited().map(|pod| pod.name.as_str()));
         (!names.is_empty() && !self.are_most_pods_down()).then(|| { format!( "held, since pods have not recovered from the last rollback: {names}; delete those that \
                  stay broken, or go on with `kubectl quorate promote`"
             )

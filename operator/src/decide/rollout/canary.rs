@@ -247,7 +247,7 @@ pub(super) fn evaluate(
     } else if own.selected == 0 {
         step.select_other_pods(rules, progress)
     } else if all_applied {
-        step.bake(baking_since, progress)
+        step.bake(rules, baking_since, progress)
     } else {
         step.wait_for_pods(progress)
     }
@@ -322,6 +322,23 @@ impl RunningStep<'_> {
         results.failure = results.failure.or_else(|| self.outage());
         results.unmet.extend(self.aftermath.clone());
         results
+    }
+
+    /// Whether the canary pods work while the others fail. Healthy pods are chosen first, so a few
+    /// that are always down can be most of the others, and must be half of all to count.
+    fn is_cure(&self) -> bool {
+        let earlier = self.choice.head.rollout_state.health.cure;
+        let has_cured = earlier.is_some_and(|cure| cure.revision == self.active.proposal.revision);
+        let down = self
+            .inputs
+            .following()
+            .filter(|(pod, _)| !pod.ready)
+            .count();
+        let is_widespread =
+            self.sides.old.down_for.is_none() || down * 2 >= self.inputs.following().count();
+        self.sides.row == Row::Cure
+            && self.sides.new_well_for >= Some(Times::GRACE)
+            && (has_cured || is_widespread)
     }
 
     /// The verdict of an outage that the step no longer waits out. If the old pods had passed the
@@ -447,10 +464,23 @@ impl RunningStep<'_> {
     }
 
     /// Waits until the bake time is over and all gates passed.
-    fn bake(&self, since: Timestamp, mut progress: Progress) -> Evaluation {
+    fn bake(&self, rules: &Step, since: Timestamp, mut progress: Progress) -> Evaluation {
         let gates = self.gates(since, self.bake);
         if let Some(failure) = gates.failure {
             return (self.failed(failure), progress);
+        }
+        if self.aftermath.is_some() && self.sides.new_well_for >= Some(Times::GRACE) {
+            let mode = self
+                .choice
+                .with_awaited_pods(self.active.mode.clone(), rules);
+            if mode != self.active.mode {
+                let next = ActiveRollout {
+                    mode,
+                    since: self.inputs.now,
+                    ..self.active.clone()
+                };
+                return (RolloutOutcome::Update(next), progress);
+            }
         }
         let (counts, unmet) = (self.counts(), gates.unmet.join("; "));
         progress.gates_due = gates.due;
@@ -460,10 +490,7 @@ impl RunningStep<'_> {
             progress.message =
                 format!("{counts}, waiting for the end of an outage; gate {name}: {error}");
             (RolloutOutcome::Wait, progress)
-        } else if gates.remaining > 0
-            && self.sides.row == Row::Cure
-            && self.sides.new_well_for >= Some(Times::GRACE)
-        {
+        } else if gates.remaining > 0 && self.is_cure() {
             let cure = Cure {
                 revision: self.active.proposal.revision,
                 step: self.index,

@@ -105,6 +105,22 @@ impl Choice<'_> {
         }
     }
 
+    /// Adds the pods for whose recovery from the last rollback a step waits. They may lack nothing
+    /// but the candidate, as when their password has been revoked.
+    pub fn with_awaited_pods(self, mut mode: RolloutMode, rules: &Step) -> RolloutMode {
+        let matches = rules.matcher();
+        let awaited = Victims::of(self.inputs)
+            .into_iter()
+            .flat_map(Victims::awaited);
+        let awaited = awaited
+            .filter(|pod| matches(&pod.placement) && self.inputs.replicas.contains_key(&pod.uid));
+        if let RolloutMode::CanaryPods { pods, .. } = &mut mode {
+            let room = MAX_LISTED.saturating_sub(pods.len());
+            pods.extend(awaited.take(room).map(|pod| pod_id(&pod.uid)));
+        }
+        mode
+    }
+
     /// Moves `mode` to a step, and adds the pods that the step needs.
     pub fn extend(self, mode: RolloutMode, (index, rules): (usize, &Step)) -> RolloutMode {
         let (inputs, matches) = (self.inputs, rules.matcher());

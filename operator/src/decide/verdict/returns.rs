@@ -356,7 +356,7 @@ impl<'a> Aftermath<'a> {
                 !victims.is_empty() && victims.iter().all(reloads_again)
             }
             Some(Doubt::RecoveredWithIt) => true,
-            Some(Doubt::ValueFailsAlone | Doubt::Unknown) | None => false,
+            Some(Doubt::DuringRotation | Doubt::Unknown) | None => false,
         };
         // An application that is told of new files has no reason to be slow with the old ones. A
         // single pod has no peers that would have shown an outage, so less evidence must do there

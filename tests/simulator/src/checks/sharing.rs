@@ -68,12 +68,12 @@ fn rejected_edit_stays(trace: &Trace) -> Result<(), String> {
             .collect::<BTreeSet<_>>()
             .len()
             == 1;
-        // An edit gets another try if the value beside it has failed alone too.
+        // An edit gets another try if a value may have been to blame.
         let mut records = trace
             .heads()
             .flat_map(|(_, head)| &head.rollout_state.health.rejected);
         let is_doubted = records.any(|content| {
-            content.rollback.revision == revision && content.doubt == Some(Doubt::ValueFailsAlone)
+            content.rollback.revision == revision && content.doubt == Some(Doubt::DuringRotation)
         });
         if rejected["badEdit"] != true || !is_unique || is_doubted {
             continue;

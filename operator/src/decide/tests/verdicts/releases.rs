@@ -38,7 +38,14 @@ fn with(mut shop: Shop, change: impl FnOnce(&mut Shop)) -> Shop {
 fn a_failing_release_is_halted_then_told_and_only_content_goes_back() {
     let told = |code| release(code, CRASHING).after(63).step();
     let helm_waits = |shop: &mut Shop| shop.has_waiting_tool = true;
-    let recreated = Shop::new(Recreate, 1).by_a_tool().with(&[CRASHING]);
+    let recreated = || Shop::new(Recreate, 1).by_a_tool().with(&[CRASHING]).step();
+    let shows_the_failure = |shop: &mut Shop| {
+        let failure = shop.head.rollout_state.health.failed_release.as_ref();
+        shop.workload.shown = Some(crate::store::ShownVerdict {
+            failed_template: failure.map(|failure| failure.template.clone()),
+            ..Default::default()
+        });
+    };
     let in_an_outage = |code| {
         let shop = Shop::new(Surge, 2).by_a_tool().release(code);
         let pods = [("old", Down(20)), ("old", Down(20)), ("new", Down(20))];
@@ -63,7 +70,9 @@ fn a_failing_release_is_halted_then_told_and_only_content_goes_back() {
         ("content after it", told("image-a").after(30).step(), ("old", 0, "failed")),
         ("content while Helm waits", with(told("image-a").after(200), helm_waits), ("new", 300, "failed")),
         ("content that a person aborts", release("image-a", CRASHING).aborted().step().step(), ("old", 0, "failed")),
-        ("content without old pods", recreated.step().step(), ("old", 0, "failed")),
+        ("content without old pods, until the failure shows", recreated().step(), ("new", 0, "failed")),
+        ("once it shows", with(recreated(), shows_the_failure), ("old", 0, "failed")),
+        ("if it never does", recreated().after(30).step(), ("old", 0, "failed")),
         ("content in an outage of all pods", in_an_outage("image-a"), ("new", 300, "none")),
         ("an image in one", in_an_outage("image-b"), ("new", 300, "none")),
         ("a lone change", lone.with(&[OLD, OLD, CRASHING]).step(), ("old", 0, "none")),

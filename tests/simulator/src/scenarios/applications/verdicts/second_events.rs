@@ -366,22 +366,23 @@ pub fn revoked_password(stage: &mut Stage<'_>) -> Outcome {
     stage.ends_with_password(300, &new)
 }
 
-/// An edit that has failed beside an early password arrives after it. One that is itself to blame
-/// stays away.
+/// An edit arrives although it fails beside an early password, or beside the old one when that is
+/// revoked. One that is itself to blame stays away after a second try.
 pub fn edit_beside_a_password(stage: &mut Stage<'_>) -> Outcome {
-    stage.begin_with(2, &canary());
+    stage.begin_with(
+        dice::pick(&[1, 2, 2]),
+        &json!({"strategy": "Canary", "stepBakeTime": "20s"}),
+    );
     stage.make_the_secret_independent();
-    let (old, new) = stage.rotate_early(Login::InProbe);
-    if stage.is_control {
-        Database::accept(&[&old, &new], Login::InProbe);
-    }
-    stage.pass(3);
+    let (_, new) = stage.rotate_early(Login::InProbe);
+    let edited_after = dice::pick(&[3, 12, 21, 31]);
+    stage.pass(edited_after);
     let mut layers = stage.world.get("DistributedConfig", "web")["spec"]["layers"].clone();
     layers[0]["inline"]["quality"] = if stage.is_control { "unready" } else { "fine" }.into();
     config::patch(stage.world, json!({"layers": layers}));
-    stage.pass(60);
-    Database::accept(&[&old, &new], Login::InProbe);
-    stage.pass(200);
+    stage.pass(40 - edited_after);
+    Database::accept(&[&new], Login::InProbe);
+    stage.pass(300);
     let published = values(config::head(stage.world)?);
     let quality = if stage.is_control { "good" } else { "fine" };
     require!(
@@ -389,10 +390,5 @@ pub fn edit_beside_a_password(stage: &mut Stage<'_>) -> Outcome {
         "{}",
         status(stage.world)
     );
-    require!(
-        !stage.is_control || stage.candidates() == 3,
-        "{} candidates",
-        stage.candidates()
-    );
-    Ok(())
+    stage.keeps_serving(200, stage.replicas.get())
 }
