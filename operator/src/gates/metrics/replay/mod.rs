@@ -31,6 +31,7 @@ const fn broken(requests: u32) -> Served {
 }
 
 /// A canary and two other pods, which are read every five seconds.
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 struct Replay {
     history: History,
     totals: [Count; 3],
