@@ -8,7 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{DistributedConfigSpec, RolledBack, RolloutState, StartUp, compat, head::Head, pod_id};
+use crate::{
+    DistributedConfigSpec, Releases, RolledBack, RolloutState, StartUp, UnchangedSecrets, compat,
+    head::Head, pod_id,
+};
 
 /// How long a canary pod keeps a candidate after the operator has confirmed it, in seconds.
 pub const CONFIRMATION_SECONDS: i64 = 120;
@@ -90,6 +93,12 @@ pub struct HealthState {
     /// has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub undo: Option<i64>,
+    /// The pod specs of the workloads that have a sidecar.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub releases: Releases,
+    /// Since when the Secrets are unchanged, if there are such workloads.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secrets: Option<UnchangedSecrets>,
 }
 
 /// A canary step in which a candidate has cured failing pods.
@@ -314,6 +323,9 @@ pub struct RejectedContent {
     /// The [`pod_id`] of a pod that has refused it, which gets those offers.
     #[serde(default, rename = "refusedBy", skip_serializing_if = "Option::is_none")]
     pub refused_by: Option<String>,
+    /// The digests of the pod specs whose pods have given the verdict.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub judges: BTreeSet<String>,
 }
 
 /// Why the failure of a pod may say nothing about a change.
@@ -430,6 +442,10 @@ pub struct Fallback {
     pub stage: FallbackStage,
     /// When that stage began.
     pub at: Timestamp,
+    /// Whether the entry only repeats the [`Hold`](crate::Hold) of the pod's spec, for a sidecar
+    /// that does not know its template.
+    #[serde(default, rename = "isHold", skip_serializing_if = "std::ops::Not::not")]
+    pub is_hold: bool,
 }
 
 /// What a pod has made of older content.
@@ -467,6 +483,14 @@ impl RolloutState {
         let all = all.filter(|all| all.revision == published)?;
         let own = all.pods.get(&pod_id(pod_uid))?;
         (own.stage != FallbackStage::Futile).then_some(own.revision)
+    }
+
+    /// Whether a pod has an older revision because of its pod spec.
+    #[must_use]
+    pub fn holds(&self, pod_uid: &str) -> bool {
+        let all = self.health.fallbacks.as_ref();
+        all.and_then(|all| all.pods.get(&pod_id(pod_uid)))
+            .is_some_and(|own| own.is_hold)
     }
 
     /// When the present canary step was last confirmed; `None` if it has no time limit.

@@ -158,6 +158,7 @@ pub async fn run(
 ) -> anyhow::Result<()> {
     options.pins = pins::read(&options.pod_annotations)?;
     options.watches_files = pins::watches_files(&options.pod_annotations);
+    options.template = pins::template(&options.pod_annotations.with_file_name("labels"));
     let shared = Arc::new(Shared::new(options, Arc::new(Boottime)));
     let address = listener.local_addr()?;
     let (pod, uid) = (&shared.options.pod_name, &shared.options.pod_uid);

@@ -188,6 +188,10 @@ pub struct Options {
     #[arg(skip)]
     pub watches_files: bool,
 
+    /// The hash of the pod's template, from the file `labels` beside that file.
+    #[arg(skip)]
+    pub template: Option<String>,
+
     /// Format of log lines. The environment variable RUST_LOG sets the level.
     #[arg(long, env = "QUORATE_LOG_FORMAT", default_value = "text")]
     pub log_format: LogFormat,

@@ -133,3 +133,6 @@ spec:
           - fieldRef:
               fieldPath: metadata.annotations
             path: annotations
+          - fieldRef:
+              fieldPath: metadata.labels
+            path: labels

@@ -109,7 +109,9 @@ spec:
         Object.spec.volumes.projected.sources.downwardAPI.items{path: 'namespace',
         fieldRef: Object.spec.volumes.projected.sources.downwardAPI.items.fieldRef{fieldPath: 'metadata.namespace'}},
         Object.spec.volumes.projected.sources.downwardAPI.items{path: 'annotations',
-        fieldRef: Object.spec.volumes.projected.sources.downwardAPI.items.fieldRef{fieldPath: 'metadata.annotations'}}]}}]}}},
+        fieldRef: Object.spec.volumes.projected.sources.downwardAPI.items.fieldRef{fieldPath: 'metadata.annotations'}},
+        Object.spec.volumes.projected.sources.downwardAPI.items{path: 'labels',
+        fieldRef: Object.spec.volumes.projected.sources.downwardAPI.items.fieldRef{fieldPath: 'metadata.labels'}}]}}]}}},
         JSONPatch{op: 'add', path: '/spec/volumes/0', value: Object.spec.volumes{
         name: 'quorate',
         emptyDir: Object.spec.volumes.emptyDir{medium: 'Memory', sizeLimit: variables.settings['volume-size']}}}]

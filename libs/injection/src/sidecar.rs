@@ -234,6 +234,8 @@ fn token_volume() -> Value {
             {"path": "namespace", "fieldRef": {"fieldPath": "metadata.namespace"}},
             // The sidecar reads its pins here.
             {"path": "annotations", "fieldRef": {"fieldPath": "metadata.annotations"}},
+            // Here it reads the hash of its pod template.
+            {"path": "labels", "fieldRef": {"fieldPath": "metadata.labels"}},
         ]}},
     ]}})
 }

@@ -11,7 +11,7 @@ use crate::{
     Key, Operator, compat,
     decide::{
         Action, ApplyOutcome, Decision, DecisionInput, Desired, decide, facts::RolloutInputs,
-        rollout::passed, rollout_of,
+        releases, rollout::passed, rollout_of,
     },
     observe::{ReadError, logs, pods},
     store::{Assessment, HeadSnapshot, Store},
@@ -31,8 +31,9 @@ pub(super) async fn decide_run(
     let (client, store, key) = (&operator.client, &operator.store, Key::of(config));
     // An unknown pod that reported may count.
     let has_news = store.pods_age(&key).is_none() && !store.replicas(&key).is_empty();
+    let is_judging = snapshot.is_active() || snapshot.head().is_some_and(releases::is_probing);
     // Those of a protected workload were listed with it.
-    if (snapshot.is_active() || has_news) && config.spec.workload.is_none() {
+    if (is_judging || has_news) && config.spec.workload.is_none() {
         pods::refresh_pods(client, store, config, polling::while_active(store, config))
             .await
             .map_err(ReadError::Head)?;

@@ -33,9 +33,10 @@ use crate::{
         self, Action, Desired, RestoreReason,
         facts::{Extent, Times},
         independent::{Choice, Comparison, carry_over},
+        releases,
         verdict::offers,
     },
-    observe::ReadError,
+    observe::{ReadError, pods},
     revisions::inputs::{InputHistory, InputsError},
     status::{Findings, Independence, ValueState},
     store::{HeadSnapshot, KnownInputs, SourceSnapshot},
@@ -127,7 +128,9 @@ impl Independent<'_> {
         }
         let is_rejected = comparison.rejection(&comparison.written.all()).is_some();
         let is_published = self.is_written(head);
-        if is_published || self.written.is_ok() && !is_rejected && !comparison.is_pinned {
+        let is_rotation = comparison.written.edit == comparison.published.edit;
+        let edit_waits = comparison.is_pinned || !is_rotation && self.edit_yields(&comparison);
+        if is_published || self.written.is_ok() && !is_rejected && !edit_waits {
             self.report().edit = Some(comparison.written.edit.clone());
             let stray = self
                 .stray_candidate(&comparison)
@@ -135,6 +138,16 @@ impl Independent<'_> {
                 .filter(|_| comparison.is_pinned);
             let detour = self.store_all(&published.salt).await.or(stray);
             return match detour {
+                None if !is_published
+                    && is_rotation
+                    && comparison.new_values().next().is_some() =>
+                {
+                    let content = self.written.clone();
+                    Ok(Some(Detour::Content(content.map(|content| Desired {
+                        is_rotation,
+                        ..content
+                    }))))
+                }
                 None if !is_published => Box::pin(self.undo_beside_values(&comparison)).await,
                 detour => Ok(detour),
             };
@@ -147,6 +160,15 @@ impl Independent<'_> {
             None => Box::pin(self.standing_rollback(&comparison)).await,
             stray => Ok(stray),
         }
+    }
+
+    /// Whether new values go to the pods before an edit that waits for its release. Such an edit
+    /// stays away from the old pods, which may be the only ones that serve.
+    fn edit_yields(&self, comparison: &Comparison<'_>) -> bool {
+        let has_values =
+            (comparison.choices().iter()).any(|choice| !choice.contains(&comparison.written.edit));
+        let inputs = || pods::rollout_inputs(&self.operator.store, self.config, self.snapshot);
+        has_values && releases::is_any_stalled(comparison.head, &inputs())
     }
 
     /// Names the kept revisions to which an undo returns, although a password was rotated since.
@@ -435,10 +457,14 @@ impl Independent<'_> {
         let content = Box::pin(compression::screen(operator, &config, snapshot, content)).await?;
         let content =
             Box::pin(inspection.screen(snapshot, content.map(partial), &mut findings)).await?;
+        let is_rotation = !choice.contains(&comparison.written.edit);
         self.recheck(findings.recheck_after);
         Ok(content.map(|content| {
             (
-                content,
+                Desired {
+                    is_rotation,
+                    ..content
+                },
                 StoredInputs::of(&config, &inspection.sources, &stored.salt),
             )
         }))

@@ -10,6 +10,7 @@ use crate::{
     Key, Operator,
     decide::{
         facts::{Timeline, Times, rollout_of},
+        releases,
         rollout::passed,
         verdict::{fallback, returns},
     },
@@ -93,6 +94,10 @@ pub(super) fn interval(
     }
     let head = snapshot.head()?;
     let state = &head.rollout_state;
+    let of_release = releases::last_news(head).map(|at| age(store, at.as_second()) / 30);
+    if let Some(seconds) = of_release.filter(|seconds| *seconds < UNDER_WATCH) {
+        return Some(Duration::from_secs(seconds.max(AFTER_NEWS.0)) + for_pods(pods));
+    }
     let rolled_back = state.rolled_back.iter().map(|last| last.at);
     let changed_at = rolled_back.fold(head.decided_at, Ord::max).as_second();
     let rollout = rollout_of(&config.spec);
@@ -132,7 +137,7 @@ pub(super) fn interval(
     };
     let seconds = (age / 2).clamp(AFTER_NEWS.0, longest);
     // A container that restarts in place is the first to start on the published revision.
-    let may_fall_back = !fallback::needed(head).is_empty();
+    let may_fall_back = !fallback::needed(head).is_empty() || of_release.is_some();
     (pods > 0 && (age < Times::UNGATED_OBSERVATION + AFTER_NEWS.1 || is_watched || may_fall_back))
         .then(|| Duration::from_secs(seconds) + for_pods(pods))
 }

@@ -219,6 +219,9 @@ async fn finish(
             conditions = status::with_differing_secrets(conditions, &run.findings);
         }
     }
+    if let Some(head) = run.snapshot.head() {
+        conditions = status::with_releases(conditions, config.status.as_ref(), head, &inputs);
+    }
     conditions = status::with_start_command(conditions, config, &run.snapshot);
     let told = Box::pin(account::tell(operator, config, run, &conditions, &inputs)).await;
     if let Some(head) = run

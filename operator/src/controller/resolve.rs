@@ -11,7 +11,7 @@ use tokio::task::spawn_blocking;
 use super::RunError;
 use crate::{
     Key, Operator,
-    decide::{Desired, inputs_hash, rollout_of, secrets_hash, verdict::shared_undo},
+    decide::{Desired, inputs_hash, secrets_hash, verdict::shared_undo},
     resolvers::{Refusal, Resolvers},
     store::{SourceSnapshot, Store},
 };
@@ -72,9 +72,8 @@ impl Input {
 
     fn desired(&self, Resolution { bundle, notes }: Resolution) -> (Desired, Notes) {
         let inputs = inputs_hash(&self.config, &self.sources);
-        let is_gated = rollout_of(&self.config.spec).health_gate().is_some();
         let desired = Desired {
-            secrets: is_gated.then(|| secrets_hash(&self.sources)),
+            secrets: Some(secrets_hash(&self.sources)),
             undo: shared_undo::among(&self.sources),
             ..Desired::new(bundle, Some(inputs))
         };

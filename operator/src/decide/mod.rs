@@ -2,7 +2,8 @@
 //!
 //! [`decide`] chooses what is published, in these steps. The first that has an action ends it.
 //!
-//! 1. A foreign head, or `spec.suspend`, blocks everything.
+//! 1. The pod specs of the workloads are recorded, and the content that came with a new one
+//!    ([`releases`]). A foreign head, or `spec.suspend`, blocks everything else.
 //! 2. A protected workload's release begins or ends its trial, and what pods have shown of the
 //!    published content is recorded for later rollbacks.
 //! 3. A pin or invalid rules end an active rollout.
@@ -26,6 +27,7 @@ pub mod independent;
 mod next_head;
 pub mod plan;
 pub mod pods;
+pub mod releases;
 pub mod rollout;
 
 pub mod sources;
@@ -45,7 +47,6 @@ use self::{
         Case, archive, comparisons, fallback, gates_after_rollback, good, offers,
         rejected::{self, Rollback},
         returns::{self, Return},
-        second_vote,
     },
 };
 use crate::store::{Log, LogEntry, ObservedCandidate, ObservedHead, PublishedHead};
@@ -61,6 +62,15 @@ pub use verdict::good::good_revisions;
 /// Decides on the next action.
 #[must_use]
 pub fn decide(context: &DecisionInput<'_>) -> Decision {
+    if let ObservedHead::Owned(published) = context.observed
+        && let Some(action) = releases::advance(context, &published.head)
+    {
+        return action.into();
+    }
+    decide_content(context)
+}
+
+fn decide_content(context: &DecisionInput<'_>) -> Decision {
     let DecisionInput {
         spec,
         observed,
@@ -221,7 +231,8 @@ fn decide_suspended(active: Option<(&PublishedHead, &ActiveRollout)>) -> Action 
 }
 
 /// Updates the head's freshness and template, and deletes an unused candidate, before a decision
-/// that keeps the content. A rejected candidate stays, so that people can read what has failed.
+/// that keeps the content. A rejected candidate stays, so that people can read what has failed. So
+/// does one that the pods of a release may need.
 fn after_upkeep(
     context: &DecisionInput<'_>,
     published: &PublishedHead,
@@ -240,9 +251,11 @@ fn after_upkeep(
         };
     }
     let rejected = rollout_state.rolled_back.as_ref();
+    let mut releases = rollout_state.health.releases.values();
     match context.candidate {
         ObservedCandidate::Owned { head, .. }
-            if rejected.is_some_and(|rejected| rejected.revision == head.revision) =>
+            if rejected.is_some_and(|rejected| rejected.revision == head.revision)
+                || releases.any(|release| release.current.keeps.contains(&head.revision)) =>
         {
             decision
         }
@@ -263,7 +276,7 @@ fn decide_behind_pin(context: &DecisionInput<'_>, pin: &AppliedPin) -> Decision 
         .as_ref()
         .ok()
         .filter(|desired| desired.extent != Extent::Whole);
-    let decision = decide(&DecisionInput {
+    let decision = decide_content(&DecisionInput {
         spec: &DistributedConfigSpec {
             pin: None,
             ..context.spec.clone()
@@ -378,7 +391,6 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
         && desired.is_known_as(&rolled_back.hash, rolled_back.inputs.as_ref())
         && (context.inputs.control.retry != Some(rolled_back.revision)
             || returns::awaits_take_back(rolled_back, context.inputs))
-        && !second_vote::is_due(context.spec, head, rolled_back, context.inputs)
     {
         return decide_rejected_content(&case, desired, rolled_back);
     }
@@ -545,6 +557,7 @@ fn decide_active_rollout(
         && desired.as_ref().is_ok_and(|new| {
             !new.is_known_as(&head.hash, head.inputs.as_ref())
                 && !Case::new(context, head).skips_trial(new)
+                && !head.rollout_state.comes_with_release(&new.hash)
         });
     if !exists || !(is_desired || has_successor) || !rollout::is_plan_of(&active.plan, &rollout) {
         return supersede(head, active).into();

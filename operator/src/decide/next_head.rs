@@ -8,7 +8,7 @@ use quorate_crds::{
 use super::{
     delivery::{halt, rotation},
     facts::{Action, RestoreReason, RolloutInputs, Verdict, rollout_of},
-    independent, pods,
+    independent, pods, releases,
     rollout::{bake, passed, records},
     verdict::{
         archive::archived_as,
@@ -136,6 +136,7 @@ impl NextHead<'_> {
         }
         records::update(&rollout_of(spec), before, &mut head, inputs);
         let published = before.filter(|_| !self.is_lost);
+        releases::holds::record(spec, action, published, &mut head, (self.log, inputs));
         independent::record(spec, action, published, &mut head, (self.log, inputs));
         head.rollout_state.health.open_trial =
             passed::open_trial(spec, action, published, &head, self.log, inputs);

@@ -1,4 +1,5 @@
 mod canary_gates;
+mod releases;
 mod replaced_pods;
 mod sources;
 pub mod verdicts;
@@ -98,6 +99,7 @@ fn inputs() -> RolloutInputs {
         victims: None,
         has_lost_pods: false,
         has_starting_pods: false,
+        starting: Vec::new(),
         compares_error_rates: false,
         restarts: RestartOutcome::NoWorkloads,
         last_restart_age: None,

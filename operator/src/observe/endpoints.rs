@@ -11,7 +11,7 @@ use crate::gates::Endpoints;
 const COMMAND: &str = "quorate.io/gate-command";
 
 /// The part of a container's port that is read.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, serde::Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Port {
     name: String,

@@ -3,6 +3,7 @@
 pub(super) mod ends;
 pub(super) mod readers;
 mod start;
+pub(super) mod template;
 pub(super) mod waiting;
 mod waits;
 
@@ -14,6 +15,7 @@ use kube::api::ObjectMeta;
 use quorate_crds::head::hex;
 use quorate_injection::protection::bake::{STATUS_DELAY, seconds_to_fail};
 use serde::Deserialize;
+use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::volumes::PodSpec;
@@ -36,6 +38,9 @@ pub(super) struct Container {
     image: String,
     command: Vec<String>,
     args: Vec<String>,
+    env: Value,
+    env_from: Value,
+    resources: Value,
     restart_policy: Option<String>,
     resize_policy: Vec<ends::ResizePolicy>,
     readiness_probe: Option<Probe>,

@@ -63,6 +63,10 @@ impl<'a> PodReader<'a> {
         pod.health.code = is_gated.then(|| health::code(&object.spec));
         pod.health.is_told = health::readers::is_told(&object.metadata, name);
         pod.health.has_sidecar = health::waiting::has_sidecar(&object.metadata, &object.spec, name);
+        if pod.health.has_sidecar || is_reporting {
+            pod.health.template =
+                health::template::read(&object.metadata, &object.spec).map(Box::new);
+        }
         if let Some(status) = object.status.as_ref().filter(|_| !pod.terminating) {
             let parts = (&object.metadata, &object.spec, status);
             pod.health.lacks_files = health::waiting::read(config, parts, pod.health.listed_at);

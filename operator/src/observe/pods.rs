@@ -35,6 +35,7 @@ use crate::{
         delivery::pin,
         facts::{ProtectedFacts, RestartOutcome, RolloutInputs, Times, Verdict, rollout_of},
         pods::{standbys, usual_exits},
+        releases::roles,
         verdict::good,
     },
     store::{
@@ -142,6 +143,7 @@ pub fn rollout_inputs(
         victims: health.and_then(|health| health.victims.clone()),
         has_lost_pods: store.has_lost_pods(&key),
         has_starting_pods: store.starting_pods.ask_for(&key),
+        starting: store.starting_pods.templates(config),
         compares_error_rates: config
             .spec
             .rollout
@@ -176,6 +178,7 @@ pub fn rollout_inputs(
     };
     if let Some(head) = snapshot.head() {
         usual_exits::excuse(&mut inputs, &rollout_of(&config.spec), head);
+        roles::assign(&mut inputs.pods, head);
     }
     standbys::set_aside(&mut inputs, health.and_then(|health| health.standbys));
     let published_is_assessed = match snapshot.assessment() {

@@ -1,5 +1,5 @@
 //! Watches the pods with a sidecar until they start, so that a config learns at once of one that
-//! may not read it. Pods that `spec.access` has always named cause no run.
+//! may not read it, or has a new template. Other pods cause no run.
 
 use std::{collections::HashSet, time::Duration};
 
@@ -19,7 +19,8 @@ use crate::{
     api::scopes,
     decide::facts::WaitingPod,
     store::{
-        Store,
+        HeadSnapshot, Store,
+        health::PodTemplate,
         starting_pods::{Admission, StartingPod},
     },
 };
@@ -95,13 +96,27 @@ fn record(store: &Store, (namespace, uid): &(String, String), pod: Option<&Start
                 name: name.clone(),
             };
             let config = store.config(&key);
-            if config.is_some_and(|config| waited_for.contains(name) || pod.is_left_out_by(&config))
-            {
+            let is_news = |config: &DistributedConfig| {
+                waited_for.contains(name)
+                    || pod.is_left_out_by(config)
+                    || (pod.template_for(config)).is_some_and(|own| is_unlisted(store, &key, own))
+            };
+            if config.is_some_and(|config| is_news(&config)) {
                 store.expire_pods(&key);
                 store.queue.add(key);
             }
         }
     }
+}
+
+/// Whether the config's head lacks this template. Its sidecars may then wait for the operator.
+fn is_unlisted(store: &Store, key: &Key, template: &PodTemplate) -> bool {
+    let snapshot = store.head(key).1;
+    let head = snapshot.as_ref().and_then(HeadSnapshot::head);
+    head.is_some_and(|head| {
+        let release = head.rollout_state.health.releases.get(&template.workload);
+        release.is_none_or(|release| !release.current.has(&template.hash))
+    })
 }
 
 /// What the status says of a pod, and the Unix second at which that changes by itself. Pure.
@@ -189,6 +204,9 @@ mod tests {
             (Granted(100), Some(10), true, 160, "unseen"),
         ] {
             let pod = StartingPod {
+                template: None,
+                labels: [].into(),
+                pins: Vec::new(),
                 name: "a".into(),
                 configs: Vec::new(),
                 account: "shop".into(),

@@ -12,7 +12,7 @@ use crate::{
         pods::{self, Baseline, Damage, Exposure, Stage, Victims},
         verdict::fallback,
     },
-    store::{Pod, ReplicaReport},
+    store::{Pod, ReplicaReport, health::Role},
 };
 
 /// The type of the condition that exists while pods are unhealthy.
@@ -158,6 +158,9 @@ impl Troubles {
 /// What is left of content on which a pod has failed.
 fn aftermath(head: &Head, pod: &Pod, inputs: &RolloutInputs) -> Option<(Reason, String)> {
     let name = &pod.name;
+    if pod.health.role == Role::Unsuited {
+        return None;
+    }
     if let Some(older) = fallback::of_pod(head, pod, inputs) {
         let text = format!(
             "{name} could not start on revision {}, and has revision {older}",

@@ -15,6 +15,7 @@ mod independence;
 mod notices;
 mod pods;
 mod protection;
+mod releases;
 mod restart_limits;
 mod rollbacks;
 mod sources;
@@ -55,6 +56,7 @@ pub use protection::{
     on_workload, reference, refusal_event, with_leftovers, with_restart, workload_event,
     workload_verdict,
 };
+pub use releases::with_releases;
 pub use restart_limits::restart_limits;
 pub use sources::{
     LackingSource, lacking_sources, outdating_sources, short_deadline, trial_warnings,

@@ -8,7 +8,10 @@ use crate::decide::{
     pods::rejections,
     verdict::fallback,
 };
-use crate::store::{Pod, health::Lifetime};
+use crate::store::{
+    Pod,
+    health::{Lifetime, Role},
+};
 
 /// After this time without the published revision, a pod counts as stale, in seconds.
 const STALE_AFTER: u64 = 60;
@@ -41,6 +44,8 @@ pub(super) fn pod_counts(
             None if inputs.notified_revisions.get(&pod.uid) == Some(&head.revision) => {
                 delivered += 1;
             }
+            // The old pods of a release keep their files until they are replaced.
+            Some(_) if head.rollout_state.holds(&pod.uid) && pod.health.role != Role::Unsuited => {}
             Some(_) if fallback::of_pod(head, pod, inputs).is_some() => stale += 1,
             // A pod that runs a canary's candidate is not late.
             Some(_) if replica.and_then(|r| r.running_revision) > Some(head.revision) => {}

@@ -84,6 +84,49 @@ pub struct PodHealth {
     pub unproven_since: Option<i64>,
     /// How pods with the same code have started on other content. Only those inputs have it.
     pub usual: Option<StartUp>,
+    /// Its template, if it has a sidecar and a workload.
+    pub template: Option<Box<PodTemplate>>,
+    /// Its part in a release. Only those inputs have it.
+    pub role: Role,
+}
+
+/// The pod template that a pod was made from.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PodTemplate {
+    /// The name of its workload.
+    pub workload: String,
+    /// The hash that the controller has given it.
+    pub hash: String,
+    /// A digest of the application's containers. A restart changes the hash, but not this.
+    pub spec: String,
+    /// When the pod was created, by the API server's clock.
+    pub created_at: i64,
+    /// For a pod that is being deleted, and gets a successor only when it is gone: the end of its
+    /// grace period.
+    pub ends_at: Option<i64>,
+}
+
+/// The part that a pod with a sidecar plays while content comes with a release.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Role {
+    /// No such content concerns it.
+    #[default]
+    Ordinary,
+    /// It has the new pod spec, and judges the content.
+    New,
+    /// It is being replaced, so it neither judges the content nor tries it.
+    Replaced,
+    /// It has the new pod spec, whose content is not published. The published files were not
+    /// written for it, so its failures say nothing about them.
+    Unsuited,
+}
+
+impl Role {
+    /// Whether the pod's health and its refusals count against the files that it has.
+    #[must_use]
+    pub const fn judges(self) -> bool {
+        matches!(self, Self::Ordinary | Self::New)
+    }
 }
 
 /// Why a pod has yet to start.

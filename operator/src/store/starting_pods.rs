@@ -3,9 +3,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use kube::core::{Selector, SelectorExt};
 use parking_lot::Mutex;
 use quorate_crds::DistributedConfig;
 
+use super::health::PodTemplate;
 use crate::Key;
 
 /// The most such pods that are kept for a namespace. A status names only a few.
@@ -24,6 +26,12 @@ pub struct StartingPod {
     pub created_at: i64,
     /// When its sidecar first started.
     pub started_at: Option<i64>,
+    /// Its template, if it has a workload.
+    pub template: Option<PodTemplate>,
+    /// Its labels.
+    pub labels: BTreeMap<String, String>,
+    /// The configs of which it has fixed content.
+    pub pins: Vec<String>,
 }
 
 impl StartingPod {
@@ -32,6 +40,17 @@ impl StartingPod {
     pub fn is_left_out_by(&self, config: &DistributedConfig) -> bool {
         let mut named = (config.spec.access.iter()).flat_map(|access| &access.service_accounts);
         named.all(|account| *account != self.account)
+    }
+
+    /// Its template, if it will follow the published Secret of this config and judge it.
+    #[must_use]
+    pub fn template_for(&self, config: &DistributedConfig) -> Option<&PodTemplate> {
+        let name = config.metadata.name.as_ref()?;
+        let is_selected = config.spec.selector.clone().is_none_or(|selector| {
+            Selector::try_from(selector).is_ok_and(|selector| selector.matches(&self.labels))
+        });
+        let follows = self.configs.contains(name) && !self.pins.contains(name);
+        self.template.as_ref().filter(|_| follows && is_selected)
     }
 
     /// What to do about that.
@@ -99,6 +118,16 @@ impl StartingPods {
             .into_iter()
             .flat_map(BTreeMap::values);
         pods.any(|entry| entry.pod.configs.contains(&config.name))
+    }
+
+    /// The templates of the pods that wait for this config.
+    #[must_use]
+    pub fn templates(&self, config: &DistributedConfig) -> Vec<PodTemplate> {
+        let all = self.0.lock();
+        let pods = all.get(&Key::of(config).namespace).into_iter();
+        pods.flat_map(BTreeMap::values)
+            .filter_map(|entry| entry.pod.template_for(config).cloned())
+            .collect()
     }
 
     /// The namespace and the uid of each pod in a namespace (`None` is all).

@@ -9,7 +9,7 @@ use super::{api, template};
 use crate::{
     Key, Operator,
     api::{ApiError, call, found},
-    decide::{delivery::pin::named, prunable_revisions, rollout_of, verdict::fallback},
+    decide::{delivery::pin::named, prunable_revisions, verdict::fallback},
     store::{HeadSnapshot, Log, Store, TemplateKind, WorkloadsUnknown},
 };
 
@@ -36,9 +36,7 @@ pub fn pinned(store: &Store, config: &DistributedConfig) -> BTreeSet<i64> {
     let restarts = store.delivery(config).restarts;
     let pending = restarts.iter().filter(|r| r.state == RestartState::Pending);
     pinned.extend(pending.filter_map(|restart| restart.due));
-    if rollout_of(&config.spec).health_gate().is_some()
-        && let (_, Some(snapshot)) = store.head(&key)
-    {
+    if let (_, Some(snapshot)) = store.head(&key) {
         pinned.extend(snapshot.head().into_iter().flat_map(fallback::in_use));
     }
     // Made-up numbers must not push real ones out. Without the log, none is left out.

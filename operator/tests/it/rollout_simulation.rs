@@ -584,6 +584,7 @@ impl Simulation {
                 Some(at) if at > self.now => RestartOutcome::Unfinished,
                 Some(_) => RestartOutcome::Succeeded,
             },
+            starting: Vec::new(),
             template_changed_at: None,
             times: Times::default(),
             last_restart_age: self.restarted_at.map(|at| {

@@ -1,6 +1,7 @@
 //! Follows a config's published Secret (head): reads and watches it, decides what this pod does
 //! with it, and knows how old that knowledge is.
 
+mod assignment;
 pub mod candidate;
 mod confirmation;
 mod error;

@@ -14,7 +14,9 @@ use kube::{
     api::{GetParams, ListParams},
 };
 use quorate_coordination::Lamport;
-use quorate_crds::{ActiveRollout, ContentRef, Refuser, ReplicaState, head::Head, names};
+use quorate_crds::{
+    ActiveRollout, ContentRef, Refuser, ReplicaState, RolloutMode, head::Head, names,
+};
 
 use crate::{
     files::{
@@ -22,6 +24,7 @@ use crate::{
         disk::Disk,
     },
     head::{
+        assignment::{Assignment, Identity, assignment},
         candidate,
         error::WatchError,
         secrets::Secrets,
@@ -38,6 +41,10 @@ pub struct Participant<'a, D> {
     /// The pod's uid; empty if it does not report, and so takes part in no rollout.
     pub uid: &'a str,
     pub replica_created_at: Option<Timestamp>,
+    /// The hash of the pod's template.
+    pub template: Option<&'a str>,
+    /// Whether the pod may still wait for the operator to choose its first files.
+    pub may_wait: bool,
     /// Whether the operator has failed to confirm the canary step in time.
     pub is_unconfirmed: bool,
     pub content: &'a mut ContentManager<D>,
@@ -51,7 +58,10 @@ pub struct Participant<'a, D> {
 
 /// The result for a pod that has dealt with the head's own content.
 pub struct Outcome {
-    pub report: ReplicaReport,
+    /// What to report; `None` while the pod waits for its first files, and has not voted.
+    pub report: Option<ReplicaReport>,
+    /// Whether it waits for them.
+    pub is_undecided: bool,
     /// Why the pod could not vote on the candidate or apply it.
     pub obstacle: Option<WatchError>,
 }
@@ -59,7 +69,8 @@ pub struct Outcome {
 impl Outcome {
     const fn done(report: ReplicaReport) -> Self {
         Self {
-            report,
+            report: Some(report),
+            is_undecided: false,
             obstacle: None,
         }
     }
@@ -67,7 +78,8 @@ impl Outcome {
     /// Without a verdict on the candidate, the pod reports why, or else the head's state.
     fn hindered(error: WatchError, of_head: ReplicaReport) -> Self {
         Self {
-            report: error.report().unwrap_or(of_head),
+            report: Some(error.report().unwrap_or(of_head)),
+            is_undecided: false,
             obstacle: Some(error),
         }
     }
@@ -76,14 +88,31 @@ impl Outcome {
 impl<D: Disk + Send + Sync + 'static> Participant<'_, D> {
     /// Applies the content that a head determines for this pod, and votes if it has to. `own` is
     /// the head's own content, and an error means that this could not be applied.
-    pub async fn follow(self, own: &ContentRef, head: &Arc<Head>) -> Result<Outcome, WatchError> {
+    pub async fn follow(
+        mut self,
+        own: &ContentRef,
+        head: &Arc<Head>,
+    ) -> Result<Outcome, WatchError> {
         let state = &head.rollout_state;
         let rollout = state.rollout.as_ref().filter(|_| !self.is_unconfirmed);
-        let Some(revision) = state.fallback(own.revision, self.uid) else {
-            return self.follow_with(own, head, rollout).await;
+        let identity = Identity {
+            uid: self.uid,
+            template: self.template,
+            active: self.content.active(),
+            may_wait: self.may_wait,
+        };
+        let revision = match assignment(own, state, identity) {
+            Assignment::Published => return self.follow_with(own, Some(head), rollout).await,
+            Assignment::Kept(kept) => return self.follow_with(&kept, None, rollout).await,
+            Assignment::Candidate(candidate) => {
+                self.content.retain(&[own, &candidate]).await;
+                return self.reach(Target::Canary(candidate), own, Some(head)).await;
+            }
+            Assignment::Undecided => return Ok(self.wait(rollout).await),
+            Assignment::Older(revision) => revision,
         };
         match self.read_older(revision).await {
-            Ok((older, files)) => self.follow_with(&older, &files, rollout).await,
+            Ok((older, files)) => self.follow_with(&older, Some(&files), rollout).await,
             // An outage must not take a pod from the only content that it can start on.
             Err(error)
                 if self
@@ -95,8 +124,25 @@ impl<D: Disk + Send + Sync + 'static> Participant<'_, D> {
             }
             Err(error) => Ok(Outcome {
                 obstacle: Some(error),
-                ..self.follow_with(own, head, rollout).await?
+                ..self.follow_with(own, Some(head), rollout).await?
             }),
+        }
+    }
+
+    /// Takes no files yet. The pod votes meanwhile, since its vote may be what the operator needs.
+    async fn wait(&mut self, rollout: Option<&ActiveRollout>) -> Outcome {
+        let vote = match rollout.filter(|active| active.mode == RolloutMode::Vote) {
+            Some(active) => self.vote(&active.proposal).await.map(Some),
+            None => Ok(None),
+        };
+        let (report, obstacle) = match vote {
+            Ok(report) => (report, None),
+            Err(error) => (None, Some(error)),
+        };
+        Outcome {
+            report,
+            is_undecided: true,
+            obstacle,
         }
     }
 
@@ -120,10 +166,11 @@ impl<D: Disk + Send + Sync + 'static> Participant<'_, D> {
         older.ok_or_else(|| WatchError::Older(self.secrets.with_namespace(&name)))
     }
 
+    /// Follows the rollout from the content `own`. Without `head`, the pod has those files already.
     async fn follow_with(
-        mut self,
+        self,
         own: &ContentRef,
-        head: &Arc<Head>,
+        head: Option<&Arc<Head>>,
         rollout: Option<&ActiveRollout>,
     ) -> Result<Outcome, WatchError> {
         let pod = Pod {
@@ -135,6 +182,15 @@ impl<D: Disk + Send + Sync + 'static> Participant<'_, D> {
         let proposal = rollout.map(|rollout| &rollout.proposal);
         let needed: Vec<_> = [Some(own), proposal].into_iter().flatten().collect();
         self.content.retain(&needed).await;
+        self.reach(target, own, head).await
+    }
+
+    async fn reach(
+        mut self,
+        target: Target,
+        own: &ContentRef,
+        head: Option<&Arc<Head>>,
+    ) -> Result<Outcome, WatchError> {
         self.expect(match &target {
             Target::Canary(proposal) => proposal,
             Target::Head | Target::Vote(_) => own,
@@ -179,8 +235,11 @@ impl<D: Disk + Send + Sync + 'static> Participant<'_, D> {
     async fn apply_head(
         &mut self,
         own: &ContentRef,
-        head: &Arc<Head>,
+        head: Option<&Arc<Head>>,
     ) -> Result<ReplicaReport, WatchError> {
+        let Some(head) = head else {
+            return Ok(ReplicaReport::new(ReplicaState::Applied, own.clone()));
+        };
         Ok(match self.content.apply(own, head, None).await? {
             CheckResult::Accepted => ReplicaReport::new(ReplicaState::Applied, own.clone()),
             CheckResult::Rejected(reason) => {

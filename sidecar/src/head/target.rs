@@ -1,7 +1,7 @@
 //! The decision about what a pod does when it reads a head.
 
 use jiff::Timestamp;
-use quorate_crds::{ActiveRollout, ContentRef, RolloutMode};
+use quorate_crds::{ActiveRollout, ContentRef, RolloutMode, pod_id};
 
 use crate::files::atomic_writer::FileSet;
 
@@ -53,6 +53,10 @@ pub fn target(head: &ContentRef, rollout: Option<&ActiveRollout>, pod: Pod<'_>) 
 fn is_chosen(rollout: &ActiveRollout, pod: Pod<'_>) -> bool {
     match pod.replica_created_at {
         Some(created_at) => rollout.selects(pod.uid, created_at),
+        // A list needs no creation time, so a pod need not report before it takes its first files.
+        None if let RolloutMode::CanaryPods { pods, .. } = &rollout.mode => {
+            pods.contains(&pod_id(pod.uid))
+        }
         // After a restart, the creation time is unknown until the API server answers. A pod that
         // runs the candidate was chosen for it, and stays chosen as long as the candidate exists.
         None => pod

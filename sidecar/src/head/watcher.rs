@@ -47,6 +47,8 @@ use crate::{
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// A watch that has not shown a change this long after a read did is replaced.
 const MAX_WATCH_LAG: Duration = Duration::from_secs(10);
+/// How long a pod waits for the operator to choose its first files.
+const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 /// Watches the head of one config.
 pub struct HeadWatcher<D> {
@@ -69,6 +71,10 @@ pub struct HeadWatcher<D> {
     confirmation: Confirmation,
     /// The head, while the pod has a candidate that it may have to leave without an API server.
     way_back: Option<(ContentRef, Arc<Head>)>,
+    /// The head, while the pod waits for the operator to choose its first files.
+    undecided: Option<(ContentRef, Arc<Head>)>,
+    /// When the pod takes the published files instead.
+    wait_end: Option<Instant>,
     /// When the head is read again, by the clock of its freshness.
     next_read_at: Duration,
     /// The metadata of the head that needs no more work. While a read shows the same, the files are
@@ -108,6 +114,8 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             has_canary: false,
             confirmation: Confirmation::default(),
             way_back: None,
+            undecided: None,
+            wait_end: None,
             next_read_at: Duration::ZERO,
             settled: None,
             schedule: Schedule::new(&seed),
@@ -155,7 +163,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         loop {
             tokio::select! {
                 biased;
-                Some(()) = OptionFuture::from(self.limit().map(sleep_until)) => self.leave_candidate().await,
+                Some(()) = OptionFuture::from(self.limit().map(sleep_until)) => self.give_up().await,
                 () = sleep_until(end) => return,
                 () = self.shared.strong_reads.requested(&self.config) => return,
                 () = self.content.reloads_changed() => self.follow_reloads().await,
@@ -163,9 +171,24 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         }
     }
 
-    /// When the pod must leave its candidate, unless the operator confirms it before.
+    /// When the pod must take the published files, unless it hears from the operator before.
     fn limit(&self) -> Option<Instant> {
-        self.way_back.as_ref().and(self.confirmation.end())
+        let of_candidate = self.way_back.as_ref().and(self.confirmation.end());
+        self.undecided.as_ref().and(self.wait_end).or(of_candidate)
+    }
+
+    /// Takes the published files, because that limit has passed.
+    async fn give_up(&mut self) {
+        let Some((own, head)) = self.undecided.take() else {
+            return self.leave_candidate().await;
+        };
+        tracing::info!(
+            config = self.config,
+            "starting on the published files, since no operator has chosen others in time"
+        );
+        if let Err(error) = Box::pin(self.reconcile(&own, &head)).await {
+            self.handle_error(&error);
+        }
     }
 
     /// Returns to the published files.
@@ -344,7 +367,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
                     continue;
                 }
                 Some(()) = OptionFuture::from(limit.map(sleep_until)) => {
-                    self.leave_candidate().await;
+                    self.give_up().await;
                     continue;
                 }
                 () = sleep_until(last_event + WATCH_SILENCE) => break,
@@ -475,6 +498,8 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             },
             replica_created_at,
             is_unconfirmed,
+            template: shared.options.template.as_deref(),
+            may_wait: self.wait_end.is_none_or(|end| Instant::now() < end),
             content: &mut self.content,
             expected: &mut self.expected,
             secrets: &self.secrets,
@@ -482,15 +507,23 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             health: &shared.health,
             lamport: &shared.lamport,
         };
+        self.undecided = None;
         let outcome = participant.follow(own, head).await?;
+        if outcome.is_undecided {
+            self.undecided = Some((own.clone(), Arc::clone(head)));
+            self.wait_end
+                .get_or_insert_with(|| Instant::now() + LONGEST_WAIT);
+        }
         if rollout.is_none_or(|active| !self.content.is_active(&active.proposal)) {
             self.way_back = None;
         }
-        self.report(ReplicaReport {
-            in_rollout: rollout.is_some(),
-            window,
-            ..outcome.report
-        });
+        if let Some(report) = outcome.report {
+            self.report(ReplicaReport {
+                in_rollout: rollout.is_some(),
+                window,
+                ..report
+            });
+        }
         outcome.obstacle.map_or(Ok(()), Err)
     }
 

@@ -14,7 +14,7 @@ use quorate_crds::{
 use super::{Timeline, Times, Verdict, proofs};
 use crate::store::{
     GateState, ObservedWorkload, Pod, ReplicaReport, Succession, TemplateVersion,
-    plain_pods::PlainPods,
+    health::PodTemplate, plain_pods::PlainPods,
 };
 
 /// What the restarts say about the published revision.
@@ -161,6 +161,8 @@ pub struct RolloutInputs {
     pub has_lost_pods: bool,
     /// Whether a pod asks for the config, and has no files yet.
     pub has_starting_pods: bool,
+    /// The templates of those that will follow the head.
+    pub starting: Vec<PodTemplate>,
     /// Whether the error rates that pods declare are compared, although no gate asks for that.
     pub compares_error_rates: bool,
     /// The reports of the living pods, by pod uid.
@@ -299,6 +301,35 @@ impl RolloutInputs {
     /// The reporting pods that can follow the head.
     pub fn following(&self) -> impl Iterator<Item = (&Pod, &ReplicaReport)> {
         self.reporting().filter(|(_, replica)| !replica.is_stale())
+    }
+
+    /// The reporting pods whose health and refusals count against their files.
+    pub fn judging(&self) -> impl Iterator<Item = (&Pod, &ReplicaReport)> {
+        self.reporting().filter(|(pod, _)| pod.health.role.judges())
+    }
+
+    /// The templates of all pods that stay, including those that have no files yet.
+    pub fn templates(&self) -> impl Iterator<Item = &PodTemplate> {
+        let staying = self.pods.iter().filter(|pod| !pod.terminating);
+        let listed = staying.filter_map(|pod| pod.health.template.as_deref());
+        listed.chain(&self.starting)
+    }
+
+    /// Whether the first pod of a release that began at this time may be yet to come.
+    ///
+    /// A deploy tool writes the workload a moment after the ConfigMap. A StatefulSet or a DaemonSet
+    /// then ends an old pod first, and only its successor shows whether the pod spec is new.
+    #[must_use]
+    pub fn may_precede_release(&self, at: Timestamp) -> bool {
+        let (now, age) = (self.now.as_second(), self.seconds_since(at).cast_signed());
+        let is_ending = |pod: &Pod| {
+            let ends_at = pod.health.template.as_ref().and_then(|of| of.ends_at);
+            ends_at.is_some_and(|end| now <= end + Times::REPORT_LAG)
+                || (self.has_lost_pods && pod.health.is_member)
+        };
+        let has_successor = || self.templates().any(|pod| pod.created_at >= at.as_second());
+        age < Times::RELEASE_LAG
+            || (age < Times::RELEASE_LEAD && self.pods.iter().any(is_ending) && !has_successor())
     }
 
     /// Whether a pod is an eligible voter: it was ready when the candidate was created, is ready

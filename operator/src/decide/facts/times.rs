@@ -87,6 +87,10 @@ impl Times {
     pub const STILL_DOWN: i64 = 30;
     /// How long failures count against a published revision without the health gate.
     pub const UNGATED_OBSERVATION: u64 = 120;
+    /// How long before a new pod spec its content may have been written.
+    pub const RELEASE_LEAD: i64 = 120;
+    /// How long after its content a deploy tool usually writes a workload.
+    pub const RELEASE_LAG: i64 = 2;
 
     /// The windows, with the long ones divided by `scale`.
     #[must_use]

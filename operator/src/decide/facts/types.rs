@@ -21,12 +21,14 @@ pub struct Desired {
     pub inputs: Option<String>,
     /// SHA-256 of the provenance.
     pub provenance: [u8; 32],
-    /// The [`secrets_hash`](super::secrets_hash), if the config has the health gate.
+    /// The [`secrets_hash`](super::secrets_hash); `None` for content that was made elsewhere.
     pub secrets: Option<String>,
     /// Whether it leaves out the rejected changes of other sources, whose rollback then stands.
     pub keeps_rollback: bool,
     /// Which of the sources' changes it has.
     pub extent: Extent,
+    /// Whether it differs from the published content only in independent values.
+    pub is_rotation: bool,
     /// The undo in another config that it follows.
     pub undo: Option<Undo>,
 }
@@ -63,6 +65,7 @@ impl Desired {
             secrets: None,
             keeps_rollback: false,
             extent: Extent::Whole,
+            is_rotation: false,
             undo: None,
             bundle,
         }
@@ -152,6 +155,8 @@ pub struct Progress {
     pub gates_due: Vec<String>,
     /// Whether the rollout is at a pause step.
     pub awaits_resume: bool,
+    /// Whether the first step has yet to choose its pods, because a release may be beginning.
+    pub awaits_release: bool,
     /// Whether the step waits, without a deadline, for pods that the change has not broken.
     pub is_held: bool,
     /// What the rollout waits for, for people.

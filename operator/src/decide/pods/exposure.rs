@@ -224,6 +224,12 @@ impl<'a> Exposure<'a> {
         self.pod.ready && health.listed_at - health.changed_at >= seconds.max(Times::GRACE)
     }
 
+    /// Whether the pod is ready for more than the moment before a crash.
+    #[must_use]
+    pub fn works(self) -> bool {
+        self.pod.ready && (self.pod.health.probes.recovery > 0 || self.is_steady(0))
+    }
+
     /// Whether a pod that was unhealthy has had its try with the files, and is down again.
     #[must_use]
     pub fn has_relapsed(self) -> bool {

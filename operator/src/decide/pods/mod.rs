@@ -22,7 +22,7 @@ use quorate_crds::{ActiveRollout, IntOrPercent, Rollout, Span, Strategy, head::H
 use quorate_injection::protection::bake;
 
 use super::facts::{Arrival, RolloutInputs, Times, Window, proofs};
-use crate::store::Pod;
+use crate::store::{Pod, health::Role};
 
 pub use exposure::{Baseline, Exposure};
 pub use groups::{Groups, old_pods};
@@ -37,9 +37,9 @@ pub use victims::{Damage, Victims};
 /// The pods that have the files of a candidate.
 #[must_use]
 pub fn canaries<'a>(active: &ActiveRollout, inputs: &'a RolloutInputs) -> Vec<Exposure<'a>> {
-    let exposed = inputs
-        .following()
-        .filter(|(_, report)| report.has_files_of(active.proposal.revision));
+    let exposed = inputs.following().filter(|(pod, report)| {
+        pod.health.role != Role::Replaced && report.has_files_of(active.proposal.revision)
+    });
     exposed
         .map(|(pod, report)| Exposure {
             pod,
@@ -69,7 +69,7 @@ pub fn readers<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<Exposure<'a>> 
     inputs
         .pods
         .iter()
-        .filter(|pod| !pod.terminating)
+        .filter(|pod| !pod.terminating && pod.health.role.judges())
         .filter_map(exposure)
         .collect()
 }

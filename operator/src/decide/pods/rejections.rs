@@ -50,7 +50,7 @@ fn has_lost_a_workload(
     }
     let rejecting: BTreeSet<_> = rejections.iter().map(|report| &report.pod_uid).collect();
     let mut workloads = BTreeMap::<&str, (usize, usize)>::new();
-    for (pod, _) in inputs.reporting() {
+    for (pod, _) in inputs.judging() {
         let (rejected, total) = workloads.entry(&pod.health.workload).or_default();
         *rejected += usize::from(rejecting.contains(&pod.uid));
         *total += 1;
@@ -118,7 +118,7 @@ pub fn within_deadline(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -
     inputs.seconds_since(head.decided_at) < rollout.progress_deadline().seconds()
 }
 
-/// The number of pods that report, and the reports that reject the published revision.
+/// The number of pods that judge, and those of their reports that reject the published revision.
 #[must_use]
 pub fn rejections<'a>(head: &Head, inputs: &'a RolloutInputs) -> (usize, Vec<&'a ReplicaReport>) {
     let is_rejection = |replica: &ReplicaReport| {
@@ -126,11 +126,11 @@ pub fn rejections<'a>(head: &Head, inputs: &'a RolloutInputs) -> (usize, Vec<&'a
             && replica.revision == Some(head.revision)
             && replica.hash.as_ref() == Some(&head.hash)
     };
-    let reporting = inputs.reporting().count();
+    let reporting = inputs.judging().count();
     (
         reporting,
         inputs
-            .reporting()
+            .judging()
             .map(|(_, replica)| replica)
             .filter(|replica| is_rejection(replica))
             .collect(),

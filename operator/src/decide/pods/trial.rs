@@ -13,7 +13,7 @@ use crate::{
     decide::facts::{Times, Verdict, Window, words::name_list},
     store::{
         Pod,
-        health::{Incident, Lifetime},
+        health::{Incident, Lifetime, Role},
     },
 };
 
@@ -180,6 +180,12 @@ impl<'a> Trial<'a> {
                 Baseline::Healthy => {}
                 Baseline::Unhealthy if outage_end == Some(i64::MAX) && one.has_relapsed() => {
                     return Evidence::Shared;
+                }
+                // It lacked the content of its release before, and now fails with it too.
+                Baseline::Unhealthy
+                    if health.role == Role::New && !one.pod.ready && one.failed_starts() > 1 =>
+                {
+                    return Evidence::Failed(format!("{} keeps crashing", one.pod.name));
                 }
                 Baseline::Unhealthy if let Some(how) = one.inherited_failure() => {
                     return Evidence::Failed(how);
@@ -475,18 +481,35 @@ impl<'a> Finding<'a> {
         let waiting = self
             .with(Evidence::Excused)
             .filter(|exposure| !exposure.has_relapsed());
-        !self.witnesses.is_empty() && waiting.count() == self.witnesses.len()
+        let of_release = || {
+            let all = self
+                .witnesses
+                .iter()
+                .map(|witness| &witness.exposure.pod.health);
+            all.filter(|health| health.role == Role::New)
+        };
+        let lacks_image =
+            of_release().next().is_some() && of_release().all(|pod| pod.first_start.is_none());
+        lacks_image || !self.witnesses.is_empty() && waiting.count() == self.witnesses.len()
     }
 
-    /// Those of these pods that only have to be ready.
+    /// Those of these pods that only have to be ready. Some pod of a release is nearly always
+    /// starting, so those are not awaited once one of them is ready.
     #[must_use]
     pub fn witnesses(&self, pods: &[&'a Pod]) -> Vec<&'a Pod> {
         let others = self.witnesses.iter();
         let others = others.filter(|witness| witness.evidence != Evidence::Sound);
         let others: BTreeSet<_> = others.map(|witness| &witness.exposure.pod.uid).collect();
+        let is_new = |pod: &Pod| pod.health.role == Role::New;
+        let running = pods.iter().filter(|pod| is_new(pod) && pod.ready);
+        let running: BTreeSet<_> = running.map(|pod| &pod.health.workload).collect();
+        let follows_others = |pod: &Pod| {
+            let is_starting = pod.health.start.ready.is_none() && pod.health.crashes() == 0;
+            is_new(pod) && is_starting && !pod.ready && running.contains(&pod.health.workload)
+        };
         pods.iter()
             .copied()
-            .filter(|pod| !others.contains(&pod.uid))
+            .filter(|pod| !others.contains(&pod.uid) && !follows_others(pod))
             .collect()
     }
 

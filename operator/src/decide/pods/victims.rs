@@ -3,7 +3,7 @@
 use super::Exposure;
 use crate::{
     decide::facts::{RolloutInputs, Times, words::name_list},
-    store::Pod,
+    store::{Pod, health::Role},
 };
 
 /// How a pod is broken.
@@ -78,7 +78,9 @@ impl<'a> Victims<'a> {
     /// How a pod that had the content is still broken, although it has had time to recover.
     #[must_use]
     pub fn lasting(self, pod: &Pod) -> Option<Damage> {
-        let (damage, since) = self.damage(pod).filter(|_| self.has(pod))?;
+        // The successor of such a pod might not start on the published files.
+        let must_stay = pod.ready && pod.health.role == Role::Unsuited;
+        let (damage, since) = self.damage(pod).filter(|_| self.has(pod) && !must_stay)?;
         let health = &pod.health;
         let is_starting = !health.is_backing_off
             && (health.lasting()).is_some_and(|down| health.start.running_since >= Some(down.from));
@@ -109,7 +111,8 @@ impl<'a> Victims<'a> {
         self.staying().filter(|pod| !pod.ready).count() * 2 > self.staying().count()
     }
 
-    /// The victims that are still broken, and the successors that have yet to become ready.
+    /// The victims that are still broken, and the successors that have yet to become ready. The
+    /// pods of a release are not awaited, since they may lack nothing but its content.
     pub fn awaited(self) -> impl Iterator<Item = &'a Pod> {
         let all = self.inputs.victims.as_ref().map_or(0, |all| all.pods.len());
         let awaits_successors =
@@ -118,7 +121,7 @@ impl<'a> Victims<'a> {
             let is_down = pod.health.is_pending || pod.health.lasting().is_some();
             awaits_successors && is_down && self.is_successor(pod)
         });
-        self.down().chain(starting)
+        (self.down().chain(starting)).filter(|pod| pod.health.role == Role::Ordinary)
     }
 
     /// Why no healthy pod may try a candidate now.

@@ -65,7 +65,10 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
         _ => false,
     };
     let is_undone = (context.desired.iter()).any(|desired| case.skips_trial(desired));
-    if has_successor && (rollout.strategy == Strategy::Immediate || is_undone) {
+    // The new pods of a release may not start without its content.
+    let is_awaited =
+        (context.desired.iter()).any(|new| head.rollout_state.comes_with_release(&new.hash));
+    if has_successor && (rollout.strategy == Strategy::Immediate || is_undone || is_awaited) {
         return None;
     }
     let is_promoted = inputs.control.force_promote == Some(head.revision);

@@ -1,7 +1,8 @@
 //! The strategy Canary: a few pods, the canary pods, run the candidate first, in steps.
 //!
 //! A step chooses its canary pods among those that report ([`selection`]).
-//! Pods created during a step run the published revision until the next step.
+//! Pods created during a step run the published revision until the next step, unless the candidate
+//! came with their pod spec ([`releases`](crate::decide::releases)).
 //!
 //! A step is complete when the canary pods applied the candidate, the bake time is over and every
 //! gate passed. Stale pods are not chosen. Pods that do not report are ignored after a while, but
@@ -39,7 +40,10 @@ use crate::{
             offers,
         },
     },
-    store::{Pod, Refuser, ReplicaReport, health::Lifetime},
+    store::{
+        Pod, Refuser, ReplicaReport,
+        health::{Lifetime, Role},
+    },
 };
 
 /// The canary pods, by what they report about the candidate.
@@ -91,7 +95,7 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
     );
     for (pod, replica) in inputs
         .reporting()
-        .filter(|(pod, _)| matches(&pod.placement))
+        .filter(|(pod, _)| matches(&pod.placement) && pod.health.role != Role::Replaced)
     {
         let state = replica.refers_to(&active.proposal).then_some(replica.state);
         // A pod that has kept a value of the last rollback refuses any files until it is replaced.
@@ -159,6 +163,23 @@ pub fn findings_of_step<'a>(
     pods::of_candidate((rollout, head), active, (bake, 0), inputs)
 }
 
+/// When the step's bake time began. The time before the step was resumed does not count, nor that
+/// before an outage, nor the time that the first pod of a release has needed to start.
+fn bake_start(active: &ActiveRollout, groups: &Groups<'_>, inputs: &RolloutInputs) -> Timestamp {
+    let recorded = inputs
+        .baking_since
+        .filter(|at| *at >= active.since)
+        .map_or(inputs.now, |at| at.min(inputs.now));
+    let outages = inputs.gates.values().filter_map(|gate| gate.shared_at);
+    let of_release = groups.new.iter().map(|canary| &canary.pod.health);
+    let first_ready = of_release
+        .filter(|health| health.role == Role::New)
+        .filter_map(|health| Timestamp::from_second(health.start.ready?.at).ok())
+        .min()
+        .map(|at| at.min(inputs.now));
+    outages.chain(first_ready).fold(recorded, Ord::max)
+}
+
 pub(super) fn evaluate(
     (rollout, head): (&Rollout, &Head),
     active: &ActiveRollout,
@@ -183,13 +204,7 @@ pub(super) fn evaluate(
     let limit = full_bake + rollout.progress_deadline().seconds();
     let remaining = limit.saturating_sub(inputs.seconds_since(active.since));
     let all_applied = rules.pause.is_none() && tally.has_applied() && own.has_applied();
-    // A bake time that began before the step was resumed, or before an outage, does not count.
-    let baking_since = inputs
-        .baking_since
-        .filter(|at| *at >= active.since)
-        .map_or(inputs.now, |at| at.min(inputs.now));
-    let outages = inputs.gates.values().filter_map(|gate| gate.shared_at);
-    let baking_since = outages.fold(baking_since, Ord::max);
+    let baking_since = bake_start(active, &groups, inputs);
     let steps = rollout.steps.len().max(index + 1);
     let progress = Progress {
         total,
@@ -242,8 +257,15 @@ pub(super) fn evaluate(
         remaining,
         step_name,
     };
-    if rules.pause.is_some() {
+    if let Some(next) = step.with_release() {
+        (RolloutOutcome::Update(next), progress)
+    } else if rules.pause.is_some() {
         step.wait_for_person(progress)
+    } else if index == 0
+        && !selection::has_pods(&active.mode)
+        && step.choice.awaits_release(active.since)
+    {
+        step.wait_for_release(progress)
     } else if own.selected == 0 {
         step.select_other_pods(rules, progress)
     } else if all_applied {
@@ -293,6 +315,34 @@ impl RunningStep<'_> {
             self.tally.applied.len(),
             self.tally.selected
         )
+    }
+
+    /// The step with the new pods of a release, and without the old ones. Its time begins anew if
+    /// no pod has judged the candidate so far.
+    fn with_release(&self) -> Option<ActiveRollout> {
+        let is_first = self.tally.selected == 0;
+        Some(ActiveRollout {
+            mode: self.choice.with_release(self.active)?,
+            since: if is_first {
+                self.inputs.now
+            } else {
+                self.active.since
+            },
+            ..self.active.clone()
+        })
+    }
+
+    fn wait_for_release(&self, progress: Progress) -> Evaluation {
+        let progress = Progress {
+            message: format!(
+                "{}: waiting to see whether a new version comes with it",
+                self.step_name
+            ),
+            awaits_release: true,
+            recheck_after: Some(1),
+            ..progress
+        };
+        (RolloutOutcome::Wait, progress)
     }
 
     /// Whether the pods cannot judge the candidate, through no fault of it.

@@ -159,10 +159,12 @@ pub fn begin(
                 proposal: &proposal,
                 inputs,
             };
-            choice.first_pods(
-                selection::nobody(rollout, inputs),
-                (0, &*rules_of_step(rollout, 0)?),
-            )
+            let nobody = selection::nobody(rollout, inputs);
+            if choice.awaits_release(inputs.now) {
+                nobody
+            } else {
+                choice.first_pods(nobody, (0, &*rules_of_step(rollout, 0)?))
+            }
         }
     };
     Some(ActiveRollout {

@@ -7,17 +7,47 @@
 //!
 //! Readiness never removes a voter, or the few ready pods would decide for all during an incident.
 //! A terminating pod keeps its vote too, because pods on unreachable nodes stay in that state.
+//!
+//! If the candidate came with a release, its new pods vote for the pods that they replace.
 
 use quorate_crds::{ActiveRollout, ReplicaState, RollbackCause, Rollout};
 
 use super::{Evaluation, RolloutOutcome};
 use crate::{
     decide::facts::{
-        Progress, RolloutInputs, Verdict,
+        Progress, RolloutInputs, Times, Verdict,
         words::{name_list, rejection_reasons, rough_duration},
     },
-    store::ReplicaReport,
+    store::{Pod, ReplicaReport, health::Role},
 };
+
+/// The report that counts as a pod's vote.
+///
+/// A pod that is being replaced may refuse what only its successor understands, so a new pod of its
+/// workload votes for it. If none has for a while, its own consent counts, but never its refusal.
+fn ballot<'a>(
+    pod: &Pod,
+    active: &ActiveRollout,
+    inputs: &'a RolloutInputs,
+) -> Option<&'a ReplicaReport> {
+    let vote_of = |voter: &Pod| {
+        let report = inputs.replicas.get(&voter.uid)?;
+        report.refers_to(&active.proposal).then_some(report)
+    };
+    if pod.health.role != Role::Replaced {
+        return vote_of(pod);
+    }
+    let is_refusal = |report: &&ReplicaReport| report.state == ReplicaState::Rejected;
+    let successors = inputs.pods.iter().filter(|other| {
+        other.health.role == Role::New && other.health.workload == pod.health.workload
+    });
+    let is_late = inputs.seconds_since(active.since) >= Times::REPORT_TIMEOUT;
+    let own = || vote_of(pod).filter(|report| is_late && !is_refusal(report));
+    successors
+        .filter_map(vote_of)
+        .max_by_key(is_refusal)
+        .or_else(own)
+}
 
 /// The votes on a candidate.
 #[derive(Default)]
@@ -35,8 +65,7 @@ impl<'a> Votes<'a> {
         let mut votes = Self::default();
         for pod in inputs.pods.iter().filter(|pod| inputs.is_eligible(pod)) {
             votes.total += 1;
-            let report = inputs.replicas.get(&pod.uid);
-            let report = report.filter(|report| report.refers_to(&active.proposal));
+            let report = ballot(pod, active, inputs);
             match report.map(|report| (report.state, report)) {
                 Some((ReplicaState::Staged | ReplicaState::Applied, _)) => votes.accepted += 1,
                 Some((ReplicaState::Rejected, report)) => votes.rejections.push(report),

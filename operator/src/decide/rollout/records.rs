@@ -1,8 +1,8 @@
 //! Keeps what a head records of its pods in step with its revision and its rollout.
 
 use quorate_crds::{
-    ActiveRollout, CONFIRMATION_SECONDS, HealthState, PodSet, Rollout, RolloutMode, RolloutState,
-    Strategy, head::Head, pod_id,
+    ActiveRollout, CONFIRMATION_SECONDS, Fallbacks, HealthState, PodSet, Rollout, RolloutMode,
+    RolloutState, Strategy, head::Head, pod_id,
 };
 
 use super::rules_of_step;
@@ -49,6 +49,9 @@ pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs:
             interrupted: health.interrupted.take(),
             cure: health.cure,
             usual_exits: std::mem::take(&mut health.usual_exits),
+            releases: std::mem::take(&mut health.releases),
+            secrets: health.secrets.take(),
+            fallbacks: health.fallbacks.take().filter(has_only_holds),
             ..HealthState::default()
         };
         return;
@@ -66,6 +69,10 @@ pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs:
         health.unhealthy = unhealthy(inputs);
     }
     health.confirmed_at = is_limited.then_some(inputs.now);
+}
+
+fn has_only_holds(fallbacks: &Fallbacks) -> bool {
+    fallbacks.pods.values().all(|own| own.is_hold)
 }
 
 /// The canary pods of a candidate that is replaced. If they came from an `earlier` candidate that

@@ -1,6 +1,9 @@
 //! Chooses the canary pods of a step among those that follow the head now, in the order of their
 //! ranks, and healthy ones first. A canary pod stays one, also for the candidate that replaces its
 //! own. While pods have not recovered from the last rollback, only they are chosen.
+//!
+//! If the candidate came with a release, its new pods join each step, and the pods that they
+//! replace are never chosen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,10 +15,10 @@ use quorate_crds::{
 use crate::{
     decide::{
         facts::RolloutInputs,
-        pods::{Victims, is_unhealthy},
+        pods::{Exposure, Victims, is_unhealthy},
         verdict::offers,
     },
-    store::{Pod, ReplicaReport},
+    store::{Pod, ReplicaReport, health::Role},
 };
 
 /// The longest list of canary pods: 150 kB of the 256 KiB that the head's annotations may have.
@@ -31,7 +34,11 @@ pub(super) fn nobody(rollout: &Rollout, inputs: &RolloutInputs) -> RolloutMode {
     let needs_list = rollout
         .steps
         .iter()
-        .any(|step| step.is_targeted() || step.pause.is_some());
+        .any(|step| step.is_targeted() || step.pause.is_some())
+        || inputs
+            .pods
+            .iter()
+            .any(|pod| pod.health.role != Role::Ordinary);
     // Every sidecar that reports this time understands lists.
     let mut with_files = inputs
         .following()
@@ -73,7 +80,8 @@ pub(super) struct Choice<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fitness {
     /// It has tried the candidate that this one replaces, or has refused the values of this offer.
-    /// So no second pod is put at risk, and a second edit cannot hide what the first has done.
+    /// So no second pod is put at risk, and a second edit cannot hide what the first has done. Or it
+    /// belongs to the release that the candidate came with, and is down without it.
     Involved,
     Healthy,
     /// It would say little about the candidate.
@@ -81,6 +89,16 @@ enum Fitness {
 }
 
 impl Choice<'_> {
+    /// Whether the first step, which began at this time, must not choose pods yet. If the candidate
+    /// is for a release, an old pod may crash on it just while that release ends its peer.
+    pub fn awaits_release(self, since: Timestamp) -> bool {
+        let state = &self.head.rollout_state;
+        let has_its_pods = state.comes_with_release(&self.proposal.hash)
+            || state.health.interrupted.is_some()
+            || offers::running(self.head, &self.proposal.hash).is_some();
+        !state.health.releases.is_empty() && !has_its_pods && self.inputs.may_precede_release(since)
+    }
+
     /// Chooses the pods of a step that has none. An offer begins with a single pod.
     pub fn first_pods(self, mode: RolloutMode, (index, rules): (usize, &Step)) -> RolloutMode {
         let mut rules = rules.clone();
@@ -96,13 +114,58 @@ impl Choice<'_> {
         let has_refused = offer
             .and_then(|offer| offer.refused_by.as_ref())
             .is_some_and(|id| *id == pod_id(&pod.uid));
-        if has_refused || interrupted.is_some_and(|canaries| canaries.has(&pod.uid)) {
+        let needs_it = pod.health.role == Role::New && !pod.ready;
+        if has_refused || needs_it || interrupted.is_some_and(|canaries| canaries.has(&pod.uid)) {
             Fitness::Involved
         } else if is_unhealthy(pod) || report.reload.has_hook_worked {
             Fitness::Impaired
         } else {
             Fitness::Healthy
         }
+    }
+
+    /// Whether a pod has the candidate because of its pod spec, and so takes no place in a step. It
+    /// has started on it, or does not work without it.
+    fn joins_by_release(self, pod: &Pod, report: &ReplicaReport) -> bool {
+        let Some(template) = pod.health.template.as_ref() else {
+            return false;
+        };
+        let release = self
+            .head
+            .rollout_state
+            .health
+            .releases
+            .get(&template.workload);
+        let starts_on = release.and_then(|release| release.current.starts_on.as_ref());
+        let since = report.switched_at().unwrap_or_default();
+        let exposure = Exposure { pod, since };
+        let has_started_on_it =
+            report.has_files_of(self.proposal.revision) && exposure.has_started_with_files();
+        pod.health.role == Role::New
+            && starts_on == Some(&self.proposal.hash)
+            && (has_started_on_it || !exposure.works())
+    }
+
+    /// The canary pods with the new pods of a release, and without those that they replace.
+    /// Returns `None` if that changes nothing.
+    pub fn with_release(self, active: &ActiveRollout) -> Option<RolloutMode> {
+        let is_chosen =
+            |pod: &Pod, report: &ReplicaReport| active.selects(&pod.uid, report.created_at);
+        let belongs = |pod: &Pod, report: &ReplicaReport| {
+            self.joins_by_release(pod, report)
+                || is_chosen(pod, report) && pod.health.role != Role::Replaced
+        };
+        let pods = || self.inputs.following();
+        pods().find(|(pod, report)| belongs(pod, report) != is_chosen(pod, report))?;
+        let members = pods().filter(|(pod, report)| belongs(pod, report));
+        let mode = RolloutMode::CanaryPods {
+            step: active.mode.step()?,
+            pods: members
+                .take(MAX_LISTED)
+                .map(|(pod, _)| pod_id(&pod.uid))
+                .collect(),
+        };
+        (mode != active.mode).then_some(mode)
     }
 
     /// Adds the pods for whose recovery from the last rollback a step waits. They may lack nothing
@@ -124,9 +187,9 @@ impl Choice<'_> {
     /// Moves `mode` to a step, and adds the pods that the step needs.
     pub fn extend(self, mode: RolloutMode, (index, rules): (usize, &Step)) -> RolloutMode {
         let (inputs, matches) = (self.inputs, rules.matcher());
-        let matching = inputs
-            .following()
-            .filter(|(pod, _)| matches(&pod.placement));
+        let matching = inputs.following().filter(|(pod, report)| {
+            matches(&pod.placement) && may_try(pod, inputs) && !self.joins_by_release(pod, report)
+        });
         let mut ranked: Vec<_> = matching
             .map(|(pod, report)| {
                 (
@@ -157,6 +220,17 @@ impl Choice<'_> {
         let is_list = matches!(mode, RolloutMode::CanaryPods { .. });
         ranked.retain(|(.., uid)| is_list && needed > 0 && down.contains(uid));
         add(mode, index, (&ranked, ranked.len()), inputs)
+    }
+}
+
+/// Whether a step may choose a pod. One that needs the content of its own release would fail on any
+/// other candidate, so it is chosen only if it is down and no other pod can be.
+fn may_try(pod: &Pod, inputs: &RolloutInputs) -> bool {
+    let can_judge = |other: &Pod| other.ready && other.health.role == Role::Ordinary;
+    match pod.health.role {
+        Role::Ordinary | Role::New => true,
+        Role::Replaced => false,
+        Role::Unsuited => !pod.ready && !inputs.pods.iter().any(can_judge),
     }
 }
 
@@ -204,7 +278,7 @@ pub(super) fn for_other_workloads(
         let workload = &*pod.health.workload;
         if active.selects(&pod.uid, report.created_at) {
             tried.insert(workload);
-        } else if !workload.is_empty() && pod.ready && !is_unhealthy(pod) {
+        } else if !workload.is_empty() && pod.ready && !is_unhealthy(pod) && may_try(pod, inputs) {
             let own = (
                 Fitness::Healthy,
                 rank(&active.proposal.uid, &pod.uid),

@@ -72,33 +72,6 @@ impl Upgrade {
         self.inputs.replicas.insert(name.into(), report);
     }
 
-    /// All pods reject the content `b`.
-    fn vote_down(&mut self) {
-        let (rules, hash) = (rollout_of(&self.spec), bundle("b").hash());
-        for report in self.inputs.replicas.values_mut() {
-            (report.state, report.revision) = (ReplicaState::Rejected, Some(3));
-            (report.proposal, report.hash) = (Some("c".into()), Some(hash.clone()));
-        }
-        let proposal = ContentRef {
-            uid: "c".into(),
-            revision: 3,
-            hash: hash.clone(),
-        };
-        let active = rollout::begin((&rules, &self.head), proposal, &self.inputs).unwrap();
-        let (outcome, _) = rollout::evaluate((&rules, &self.head), &active, &self.inputs);
-        let RolloutOutcome::RollBack(verdict) = outcome else {
-            panic!("{outcome:?}")
-        };
-        assert_eq!(verdict.cause, RollbackCause::VotedDown);
-        self.head.rollout_state.rolled_back = Some(RolledBack {
-            revision: 3,
-            hash,
-            inputs: None,
-            reason: verdict.reason,
-            at: self.inputs.now,
-        });
-    }
-
     fn crash(&mut self, seconds: &[i64]) {
         let crash = |second: &i64| Incident {
             exit: Some(Exit {
@@ -128,40 +101,6 @@ impl Upgrade {
             inputs: &self.inputs,
         };
         decide(&context).action
-    }
-}
-
-#[test]
-fn new_pods_vote_on_what_the_old_ones_rejected() {
-    let action = |change: fn(&mut Upgrade)| {
-        let mut upgrade = Upgrade::new();
-        upgrade.start_pod("old", 0);
-        upgrade.vote_down();
-        upgrade.inputs.pods.clear();
-        upgrade.start_pod("new", 100);
-        change(&mut upgrade);
-        upgrade.action("b")
-    };
-    assert!(matches!(action(|_| {}), Action::CreateCandidate(_)));
-    let controls: [Control; 9] = [
-        ("too many candidates", |it| {
-            it.head.rollout_state.rolled_back.as_mut().unwrap().revision += 5;
-        }),
-        ("they rejected it too", Upgrade::vote_down),
-        ("an old pod is left", |it| it.start_pod("other", 0)),
-        ("no pod", |it| it.inputs.pods.clear()),
-        ("no report", |it| it.inputs.replicas.clear()),
-        ("too late", |it| it.inputs.now = time(700)),
-        ("no filesFrom", |it| it.spec.files_from.clear()),
-        ("no vote would follow", |it| it.spec.rollout = None),
-        ("aborted", |it| {
-            let rolled_back = it.head.rollout_state.rolled_back.as_mut().unwrap();
-            rolled_back.reason = "aborted by a user".into();
-        }),
-    ];
-    for (case, change) in controls {
-        let stays = matches!(action(change), Action::Block(BlockReason::RolledBack(_)));
-        assert!(stays, "{case}");
     }
 }
 

@@ -5,11 +5,11 @@
 //! Secret has changed since, and that running pods stay as they are. A pod that fails alike returns
 //! to the published revision.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use quorate_crds::{
-    Fallback, FallbackStage, Fallbacks, KnownStart, ReplicaState, RollbackCause, RolloutState,
-    head::Head, pod_id,
+    Fallback, FallbackStage, Fallbacks, KnownStart, Release, ReplicaState, RollbackCause,
+    RolloutState, head::Head, pod_id,
 };
 
 use crate::{
@@ -19,7 +19,7 @@ use crate::{
         },
         pods::{self, Exposure},
     },
-    store::{Pod, ReplicaReport},
+    store::{Pod, ReplicaReport, health::Role},
 };
 
 /// The most starts that a head records.
@@ -42,11 +42,6 @@ fn with_files<'a>(pod: &'a Pod, report: &ReplicaReport, revision: i64) -> Option
         .then_some(Exposure { pod, since })
 }
 
-/// Whether a pod is ready for more than the moment before a crash.
-fn works(one: Exposure<'_>) -> bool {
-    one.pod.ready && (one.pod.health.probes.recovery > 0 || one.is_steady(0))
-}
-
 fn is_known(head: &Head, code: &str) -> bool {
     proofs::starts(head, Some(code)).any(|known| known.hash == head.hash)
 }
@@ -58,7 +53,7 @@ pub fn record_start(context: &DecisionInput<'_>, head: &Head) -> Option<Action> 
     let (pod, code) = inputs.pods.iter().find_map(|pod| {
         let code = pod.health.code.as_deref()?;
         let one = with_files(pod, inputs.replicas.get(&pod.uid)?, head.revision)?;
-        let has_started = pod.health.start.oldest_run >= Some(one.since) && works(one);
+        let has_started = pod.health.start.oldest_run >= Some(one.since) && one.works();
         (has_started && !is_known(head, code)).then_some((pod, code))
     })?;
     rollout_of(context.spec).health_gate()?;
@@ -92,8 +87,10 @@ pub fn record_start(context: &DecisionInput<'_>, head: &Head) -> Option<Action> 
 #[must_use]
 pub fn in_use(head: &Head) -> BTreeSet<i64> {
     let all = head.rollout_state.health.fallbacks.iter();
+    let specs = (head.rollout_state.health.releases.values()).flat_map(Release::specs);
     all.flat_map(|all| all.pods.values())
         .map(|own| own.revision)
+        .chain(specs.filter_map(|spec| Some(spec.hold?.revision)))
         .collect()
 }
 
@@ -121,8 +118,10 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
         ..Fallbacks::default()
     });
     let mut next = before.clone();
-    if inputs.control.retry == Some(head.revision) && !next.is_retried && !next.pods.is_empty() {
-        (next.pods, next.started, next.is_retried) = (BTreeMap::new(), 0, true);
+    let has_fallen_back = next.pods.values().any(|own| !own.is_hold);
+    if inputs.control.retry == Some(head.revision) && !next.is_retried && has_fallen_back {
+        next.pods.retain(|_, own| own.is_hold);
+        (next.started, next.is_retried) = (0, true);
         return Some(update(head, |state| state.health.fallbacks = Some(next)));
     }
     if next.pods.len() >= MAX_PODS {
@@ -130,7 +129,9 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
         next.pods.retain(|id, _| living.contains(id));
     }
     for (pod, report) in inputs.reporting() {
-        if next.pods.is_empty() && pod.ready {
+        let follows_its_spec =
+            pod.health.role != Role::Ordinary || head.rollout_state.holds(&pod.uid);
+        if follows_its_spec || next.pods.is_empty() && pod.ready {
             continue;
         }
         let id = pod_id(&pod.uid);
@@ -163,6 +164,7 @@ fn follow(
         revision,
         stage,
         at: inputs.now,
+        is_hold: false,
     };
     let is_refused = |revision| {
         report.state == ReplicaState::Rejected
@@ -175,7 +177,7 @@ fn follow(
                 |one: Exposure<'_>| pod.health.start.running_since >= Some(one.since);
             if is_refused(revision) || one.is_some_and(Exposure::has_crashed_anew) {
                 Some(enter(revision, FallbackStage::Futile))
-            } else if one.is_some_and(|one| has_restarted(one) && works(one)) {
+            } else if one.is_some_and(|one| has_restarted(one) && one.works()) {
                 Some(enter(revision, FallbackStage::Started))
             } else {
                 old
@@ -207,7 +209,7 @@ fn follow(
 pub fn of_pod(head: &Head, pod: &Pod, inputs: &RolloutInputs) -> Option<i64> {
     let revision = head.rollout_state.fallback(head.revision, &pod.uid)?;
     let report = inputs.replicas.get(&pod.uid)?;
-    report.has_files_of(revision).then_some(revision)
+    (report.has_files_of(revision) && !head.rollout_state.holds(&pod.uid)).then_some(revision)
 }
 
 /// Why the published revision is suspect: older content has started two pods that it did not, or
@@ -216,7 +218,7 @@ pub(super) fn suspicion(head: &Head, inputs: &RolloutInputs) -> Option<Verdict> 
     let all = head.rollout_state.health.fallbacks.as_ref()?;
     let has_started = |pod: &&Pod| {
         let own = all.pods.get(&pod_id(&pod.uid));
-        own.is_some_and(|own| own.stage == FallbackStage::Started)
+        own.is_some_and(|own| own.stage == FallbackStage::Started && !own.is_hold)
     };
     let staying = || inputs.pods.iter().filter(|pod| !pod.terminating);
     let first = staying().find(has_started)?;

@@ -15,7 +15,7 @@ use crate::{
             rejections::{rejections, within_deadline},
         },
     },
-    store::{Log, ReplicaReport},
+    store::{Log, Pod, ReplicaReport},
 };
 
 /// The most proofs that a head keeps.
@@ -50,7 +50,11 @@ pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     ) {
         return false;
     }
-    let following: Vec<_> = inputs.following().collect();
+    let is_asked = |pod: &Pod| pod.health.role.judges() && !head.rollout_state.holds(&pod.uid);
+    let following: Vec<_> = inputs
+        .following()
+        .filter(|(pod, _)| is_asked(pod))
+        .collect();
     if following.is_empty() {
         return match inputs.restarts {
             RestartOutcome::NoWorkloads => has_lasted(rollout, head, inputs),

@@ -21,7 +21,7 @@ pub mod rejected;
 mod release;
 mod remedy;
 pub mod returns;
-pub mod second_vote;
+
 pub mod shared_undo;
 
 use std::borrow::Cow;

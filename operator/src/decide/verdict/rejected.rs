@@ -3,6 +3,8 @@
 //! A verdict is about one content with one pod spec. So a protected workload's new pod spec tries
 //! rejected content anew, and what happens then says nothing about the earlier pod spec.
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use quorate_crds::{
     ContentStanding as Standing, Doubt, PodSet, Proof, RejectedContent, RejectedSource,
@@ -85,6 +87,7 @@ impl Rollback<'_> {
             doubt,
             offered_since,
             refused_by,
+            judges: self.judges(&rollback.hash),
         };
         let health = &mut state.health;
         health.starts.retain(|known| known.hash != rollback.hash);
@@ -100,6 +103,23 @@ impl Rollback<'_> {
         state.rolled_back = Some(rollback);
     }
 
+    /// The pod specs of the pods that have refused the content or failed with it. If only a gate
+    /// or a deadline has spoken, those of all pods that had it.
+    fn judges(&self, hash: &str) -> BTreeSet<String> {
+        let refused = self.refusals(hash).map(|(pod, _)| pod);
+        let mut pods: Vec<_> = refused
+            .chain(self.finding.failed().map(|of| of.pod))
+            .collect();
+        if pods.is_empty() {
+            pods.extend(self.finding.exposed().into_iter().map(|(pod, _)| pod));
+        }
+        let templates = pods.iter().filter_map(|pod| pod.health.template.as_ref());
+        templates
+            .map(|of| of.spec.clone())
+            .take(MAX_VICTIMS)
+            .collect()
+    }
+
     /// Whether the pods without the content have failed too, whichever gate was the first to tell.
     fn is_shared(&self) -> bool {
         self.cause == RollbackCause::SharedOutage
@@ -110,7 +130,7 @@ impl Rollback<'_> {
 
     /// The pods whose check or reload hook has refused the content with this hash.
     fn refusals(&self, hash: &str) -> impl Iterator<Item = (&Pod, &ReplicaReport)> {
-        self.inputs.reporting().filter(move |(_, report)| {
+        self.inputs.judging().filter(move |(_, report)| {
             report.state == ReplicaState::Rejected && report.hash.as_deref() == Some(hash)
         })
     }

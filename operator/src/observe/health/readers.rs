@@ -28,6 +28,15 @@ pub(super) struct Mount {
     name: String,
     /// Injection leads a mount of the whole volume to the folder `files`.
     sub_path: String,
+    #[serde(rename = "mountPath")]
+    path: String,
+}
+
+impl Mount {
+    /// Where the container sees which part of the volume.
+    pub(super) fn place(&self) -> (&str, &str) {
+        (&self.path, &self.sub_path)
+    }
 }
 
 /// Returns `None` for a pod without such containers, as almost all are.

@@ -81,6 +81,8 @@ fn with_waiting_sidecar(
         return None;
     }
     let configs = named_configs(metadata).filter(|name| name.len() <= MAX_NAME);
+    let annotations = metadata.annotations.iter().flatten();
+    let pinned = annotations.filter_map(|(key, _)| key.strip_prefix(names::PIN_PREFIX));
     let account = spec.service_account_name.as_deref().unwrap_or("default");
     Some(StartingPod {
         name: metadata.name.clone()?,
@@ -89,6 +91,9 @@ fn with_waiting_sidecar(
         created_at: (metadata.creation_timestamp.as_ref()).map_or(0, |time| time.0.as_second()),
         // A failing startup probe restarts the sidecar.
         started_at: sidecar.and_then(|sidecar| sidecar.starts().min()),
+        template: super::template::read(metadata, spec),
+        labels: metadata.labels.clone().unwrap_or_default(),
+        pins: pinned.take(MAX_CONFIGS).map(str::to_owned).collect(),
     })
 }
 

@@ -35,10 +35,13 @@ use crate::{
     status::{
         ConditionSet, DeliveryInputs, Findings, Independence, count, grounds,
         health::{self, Troubles},
-        truncated,
+        releases, truncated,
     },
     store::{Family, HeadSnapshot, SourceSnapshot},
 };
+
+/// The most notes about releases. Many workloads may share a config.
+const MAX_RELEASE_NOTES: usize = 3;
 
 /// What a config's layers and sources have now.
 pub struct Written {
@@ -128,6 +131,10 @@ impl Facts<'_> {
             _ => (reading.advice.as_ref())
                 .map(|advice| advice.next_step(&Terms::of(self.config, subject))),
         };
+        let of_release = self
+            .head()
+            .and_then(|head| releases::next_step(self.config, head));
+        let next = of_release.or(next);
         builder.finish(Account {
             serving: readers.serving(&reading),
             next,
@@ -318,8 +325,12 @@ impl Facts<'_> {
             .independence()
             .zip(self.head())
             .map(|(found, head)| found.notes(head, shown.map(|last| last.revision)));
+        let is_withheld = !self.is_published() && reading.about != About::Rejected;
+        let of_releases = (self.head())
+            .map(|head| releases::notes(self.config, head, (self.inputs, is_withheld)));
         all.into_iter()
             .flatten()
+            .chain(of_releases.into_iter().flatten().take(MAX_RELEASE_NOTES))
             .chain(of_values.into_iter().flatten())
             .map(|note| truncated(&note, MAX_TEXT_BYTES))
             .collect()

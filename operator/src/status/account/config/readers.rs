@@ -6,7 +6,7 @@ use super::{About, Facts, Reading};
 use crate::{
     decide::facts::{RolloutInputs, words::name_list},
     status::account::pods::{describe, grouped},
-    store::{Pod, ReplicaReport},
+    store::{Pod, ReplicaReport, health::Role},
 };
 
 /// A pod that gets the config's files.
@@ -68,9 +68,19 @@ impl<'a> Readers<'a> {
         Some(&self.facts.head()?.hash)
     }
 
-    /// The pods that do not run the published files. One that has yet to start is not behind.
+    /// The pods that do not run the published files. One that has yet to start is not behind, nor
+    /// is one that keeps its files until a release replaces it.
     fn behind(&self) -> impl Iterator<Item = &Reader<'a>> {
-        self.all.iter().filter(|reader| {
+        let is_excused = |pod: &Pod| {
+            let is_held =
+                (self.facts.head()).is_some_and(|head| head.rollout_state.holds(&pod.uid));
+            pod.health.role == Role::Replaced || is_held && pod.health.role != Role::Unsuited
+        };
+        let expected = self
+            .all
+            .iter()
+            .filter(move |reader| !is_excused(reader.pod));
+        expected.filter(|reader| {
             let has_started = reader.report.is_some() || reader.hash.is_some();
             has_started && reader.hash != self.published()
                 || (reader.report).is_some_and(|report| report.reload.revision.is_some())

@@ -60,7 +60,10 @@ pub(super) fn read(
         Reason::RolloutPaused => tried(State::Waiting, "", Some(Advice::Resume)),
         Reason::RolloutStarved => tried(State::Trying, cause, Some(Advice::LetRolloutsEnd)),
         Reason::RolloutProgressing if facts.snapshot.is_active() => {
-            let lacks_pods = !facts.is_baking() && facts.progress.is_some_and(|of| of.total == 0);
+            let lacks_pods = !facts.is_baking()
+                && facts
+                    .progress
+                    .is_some_and(|of| of.total == 0 && !of.awaits_release);
             // A canary that fails may stop reporting, and nobody should skip its trial.
             let advice = if is_held || lacks_pods && troubles.count() > 0 {
                 Some(pods.inspection())

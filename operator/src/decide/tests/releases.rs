@@ -1,0 +1,675 @@
+//! Deploys that change the pod spec and the content together. The tests play the pods, and the
+//! operator decides until it has nothing left to do.
+
+use quorate_crds::{Placement, Release, ReleaseStage, ReplicaState, RolloutMode, pod_id};
+use serde_json::{Value, from_value, json};
+
+use super::*;
+use crate::{
+    decide::releases,
+    store::{
+        Refuser, Reload,
+        health::{Exit, ExitCause, FirstReady, Incident, PodHealth, PodTemplate},
+    },
+};
+
+const START: i64 = 10_000;
+
+/// The workload `web`, whose pods `a1` and `a2` have the pod spec `a` and the content `old`.
+struct Web {
+    spec: DistributedConfigSpec,
+    head: Head,
+    log: Log,
+    candidate: ObservedCandidate,
+    contents: BTreeMap<i64, Bundle>,
+    desired: Desired,
+    inputs: RolloutInputs,
+}
+
+fn time(second: i64) -> Timestamp {
+    Timestamp::from_second(second).unwrap()
+}
+
+fn canary(steps: &Value) -> Value {
+    json!({"strategy": "Canary", "steps": steps, "gates": [{"name": "ready", "podsReady": {}}]})
+}
+
+fn one_step() -> Value {
+    canary(&json!([{"pods": 1, "bakeTime": "20s"}]))
+}
+
+impl Web {
+    fn new(rollout: &Value) -> Self {
+        let spec = json!({"layers": [], "files": [], "selector": {}, "rollout": rollout});
+        let mut web = Self {
+            spec: from_value(spec).unwrap(),
+            head: head(1, "old", None),
+            log: Log::new(),
+            candidate: ObservedCandidate::Absent,
+            contents: BTreeMap::new(),
+            desired: desired(bundle("old")),
+            inputs: inputs(),
+        };
+        web.desired.secrets = Some("first".into());
+        web.archive();
+        web.start("a1", 1).start("a2", 1).serve("a1").serve("a2");
+        web.after(START);
+        web
+    }
+
+    fn now(&self) -> i64 {
+        self.inputs.now.as_second()
+    }
+
+    fn archive(&mut self) {
+        let head = &self.head;
+        let entry = LogEntry {
+            hash: head.hash.clone(),
+            time: head.decided_at,
+            restored: head.restored,
+            last_good: head.last_good,
+            ..log(&[1]).remove(&1).unwrap()
+        };
+        self.log.insert(head.revision, entry);
+        self.contents.insert(head.revision, head.bundle.clone());
+    }
+
+    /// Carries out the next action. Returns whether there was one.
+    fn act(&mut self) -> bool {
+        let mut inputs = self.inputs.clone();
+        releases::roles::assign(&mut inputs.pods, &self.head);
+        inputs.victims = self.head.rollout_state.health.victims.clone();
+        let decision = decide(&DecisionInput {
+            is_archiving: false,
+            spec: &self.spec,
+            observed: &owned(self.head.clone()),
+            candidate: &self.candidate,
+            log: &self.log,
+            desired: &Ok(self.desired.clone()),
+            inputs: &inputs,
+        });
+        self.inputs.baking_since = decision.progress.and_then(|progress| progress.baking_since);
+        let highest = self.head.rollout_state.highest;
+        let source = match &decision.action {
+            Action::NoOp(_) | Action::Block(_) => return false,
+            Action::CreateCandidate(content) => {
+                let head = Head::next(
+                    Some(&self.head),
+                    highest + 1,
+                    content.bundle.clone(),
+                    inputs.now,
+                );
+                self.contents.insert(head.revision, head.bundle.clone());
+                self.candidate = ObservedCandidate::Owned {
+                    version: Version {
+                        uid: format!("c{}", head.revision),
+                        resource_version: "1".into(),
+                    },
+                    head: Box::new(head),
+                    eligible_voters: BTreeSet::new(),
+                };
+                return true;
+            }
+            Action::DeleteCandidate(_) => {
+                self.candidate = ObservedCandidate::Absent;
+                return true;
+            }
+            Action::PublishCandidate => Some(highest),
+            Action::Restore { revision, .. } => Some(*revision),
+            _ => None,
+        };
+        let source = source.map(|of| Head::next(None, of, self.contents[&of].clone(), inputs.now));
+        let next = NextHead {
+            spec: &self.spec,
+            before: Some(&self.head),
+            is_lost: false,
+            log: &self.log,
+            highest,
+            inputs: &inputs,
+        };
+        self.head = next.after(&decision.action, source).unwrap();
+        self.archive();
+        true
+    }
+
+    fn after(&mut self, seconds: i64) -> &mut Self {
+        let now = self.now() + seconds;
+        self.inputs.now = time(now);
+        for pod in &mut self.inputs.pods {
+            pod.health.listed_at = now;
+        }
+        assert!(
+            (0..30).any(|_| !self.act()),
+            "the operator does not come to rest"
+        );
+        self
+    }
+
+    fn write(&mut self, content: &str) -> &mut Self {
+        self.desired = Desired {
+            secrets: self.desired.secrets.clone(),
+            ..desired(bundle(content))
+        };
+        self.after(0)
+    }
+
+    /// The first letter of a pod's name is its pod spec.
+    fn template(&self, name: &str) -> PodTemplate {
+        PodTemplate {
+            workload: "web".into(),
+            hash: format!("hash-{}", &name[..1]),
+            spec: name[..1].into(),
+            created_at: self.now(),
+            ends_at: None,
+        }
+    }
+
+    /// A pod is created, and has no files yet.
+    fn create(&mut self, name: &str) -> &mut Self {
+        self.inputs.starting = vec![self.template(name)];
+        self.after(0)
+    }
+
+    /// Its application starts on this revision.
+    fn start(&mut self, name: &str, revision: i64) -> &mut Self {
+        let now = self.now();
+        let mut health = PodHealth {
+            template: Some(Box::new(self.template(name))),
+            workload: "web".into(),
+            created_at: now,
+            first_start: Some(now),
+            listed_at: now,
+            changed_at: now,
+            ..PodHealth::default()
+        };
+        health.probes.recovery = 1;
+        (health.start.running_since, health.start.oldest_run) = (Some(now), Some(now));
+        self.inputs.starting.clear();
+        self.inputs.pods.push(Pod {
+            uid: name.into(),
+            name: name.into(),
+            ready: false,
+            terminating: false,
+            placement: Placement::default(),
+            health,
+        });
+        self.apply(name, revision)
+    }
+
+    fn report(&mut self, name: &str, revision: i64, state: ReplicaState) -> &mut Self {
+        let earlier = self.inputs.replicas.get(name).cloned();
+        let is_applied = state == ReplicaState::Applied;
+        let report = ReplicaReport {
+            pod_uid: name.into(),
+            pod: name.into(),
+            running_revision: if is_applied {
+                Some(revision)
+            } else {
+                earlier.and_then(|of| of.running_revision)
+            },
+            state,
+            revision: Some(revision),
+            hash: Some(self.contents[&revision].hash()),
+            proposal: Some(format!("c{revision}")),
+            message: None,
+            lamport: 0,
+            reads_gzip: true,
+            created_at: Timestamp::UNIX_EPOCH,
+            reload: Reload {
+                applied_at: Some(self.inputs.now),
+                refused_by: (state == ReplicaState::Rejected).then_some(Refuser::Check),
+                ..Reload::default()
+            },
+        };
+        self.inputs.replicas.insert(name.into(), report);
+        self
+    }
+
+    fn apply(&mut self, name: &str, revision: i64) -> &mut Self {
+        self.report(name, revision, ReplicaState::Applied)
+    }
+
+    fn pod(&mut self, name: &str) -> &mut Pod {
+        self.inputs
+            .pods
+            .iter_mut()
+            .find(|pod| pod.name == name)
+            .unwrap()
+    }
+
+    fn serve(&mut self, name: &str) -> &mut Self {
+        let (now, pod) = (self.now(), self.pod(name));
+        (pod.ready, pod.health.changed_at) = (true, now);
+        pod.health.start.ready.get_or_insert(FirstReady {
+            at: now,
+            seen_at: now,
+            took: 1,
+        });
+        self
+    }
+
+    /// The application fails in two starts, and the operator has the time to confirm that.
+    fn crash(&mut self, name: &str) -> &mut Self {
+        let (now, pod) = (self.now(), self.pod(name));
+        pod.ready = false;
+        pod.health.start.crashes += 2;
+        pod.health
+            .incidents
+            .extend([now + 1, now + 2].map(|second| Incident {
+                exit: Some(Exit {
+                    cause: ExitCause::Own,
+                    container: "app".into(),
+                    code: 1,
+                    started_at: second,
+                }),
+                from: second,
+                until: Some(second),
+                seen_at: second,
+            }));
+        self.after(5)
+    }
+
+    fn delete(&mut self, name: &str) -> &mut Self {
+        self.inputs.pods.retain(|pod| pod.name != name);
+        self.inputs.replicas.remove(name);
+        self
+    }
+
+    /// All old pods refuse this revision.
+    fn refuse(&mut self, revision: i64) -> &mut Self {
+        self.report("a1", revision, ReplicaState::Rejected)
+            .report("a2", revision, ReplicaState::Rejected)
+            .after(0)
+    }
+
+    fn release(&self) -> &Release {
+        &self.head.rollout_state.health.releases["web"]
+    }
+
+    fn published(&self) -> &str {
+        std::str::from_utf8(&self.head.bundle.files["f"].bytes).unwrap()
+    }
+
+    fn starts_on(&self, content: &str) -> bool {
+        self.release().current.starts_on == Some(bundle(content).hash())
+    }
+
+    fn canaries(&self) -> Vec<&str> {
+        let active = self.head.rollout_state.rollout.iter();
+        let is_chosen = |name: &&str| {
+            active
+                .clone()
+                .any(|of| of.selects(name, Timestamp::UNIX_EPOCH))
+        };
+        self.inputs
+            .pods
+            .iter()
+            .map(|pod| pod.name.as_str())
+            .filter(is_chosen)
+            .collect()
+    }
+
+    fn held(&self) -> Option<i64> {
+        Some(self.release().predecessors.first()?.hold?.revision)
+    }
+
+    fn is_rolled_back(&self) -> bool {
+        self.head.rollout_state.rolled_back.is_some()
+    }
+
+    /// The release `b` has brought the content `new`, and its first pod serves on that candidate.
+    fn in_release() -> Self {
+        let mut web = Self::new(&one_step());
+        web.write("new")
+            .create("b1")
+            .start("b1", 2)
+            .serve("b1")
+            .after(1);
+        web
+    }
+}
+
+#[test]
+fn the_new_pods_are_the_canary_whichever_was_written_first() {
+    let mut content_first = Web::new(&one_step());
+    assert_eq!(content_first.write("new").after(2).canaries().len(), 1);
+    content_first.after(5).create("b1");
+    let mut spec_first = Web::new(&one_step());
+    spec_first.create("b1").after(5).write("new");
+    for mut web in [content_first, spec_first] {
+        assert!(web.starts_on("new") && web.canaries().is_empty());
+        assert_eq!(web.start("b1", 2).after(1).canaries(), ["b1"]);
+        assert_eq!(web.after(30).published(), "old", "the pod is not ready");
+        assert_eq!(
+            web.serve("b1").after(15).published(),
+            "old",
+            "it has not baked"
+        );
+        // A pod that is still starting does not delay the step.
+        assert_eq!(web.start("b2", 2).after(6).published(), "new");
+        assert_eq!(web.held(), Some(1));
+        assert_eq!(web.head.rollout_state.fallback(2, "a1"), Some(1));
+        assert_eq!(web.head.rollout_state.fallback(2, "b1"), None);
+        web.serve("b2").delete("a1").delete("a2").after(1);
+        assert!(web.release().predecessors.is_empty() && web.release().since.is_none());
+        assert_eq!(web.head.rollout_state.health.fallbacks, None);
+    }
+}
+
+#[test]
+fn no_old_pod_is_chosen_while_a_release_may_be_beginning() {
+    let waiting = |is_member_ending: bool| {
+        let mut web = Web::new(&one_step());
+        assert!(web.write("new").after(1).canaries().is_empty());
+        let pod = web.pod("a2");
+        pod.terminating = true;
+        pod.health.template.as_mut().unwrap().ends_at = is_member_ending.then_some(START + 30);
+        web.after(20);
+        web
+    };
+    assert_eq!(waiting(false).canaries(), ["a1"]);
+    assert!(waiting(true).canaries().is_empty());
+    assert_eq!(waiting(true).after(15).canaries(), ["a1"], "it never ends");
+    assert_eq!(waiting(true).delete("a2").create("a3").canaries(), ["a1"]);
+    assert!(
+        waiting(true)
+            .delete("a2")
+            .create("b1")
+            .canaries()
+            .is_empty()
+    );
+}
+
+#[test]
+fn a_new_pod_that_lacked_its_content_still_judges_it() {
+    let mut web = Web::new(&one_step());
+    web.start("b1", 1)
+        .crash("b1")
+        .write("new")
+        .apply("b1", 2)
+        .after(1);
+    assert!(!web.is_rolled_back());
+    assert!(web.crash("b1").is_rolled_back());
+}
+
+#[test]
+fn a_restart_and_a_first_installation_are_no_releases() {
+    let mut restarted = Web::new(&one_step());
+    restarted.write("new").inputs.starting = vec![PodTemplate {
+        hash: "restarted".into(),
+        ..restarted.template("a3")
+    }];
+    assert!(restarted.after(0).release().current.has("restarted"));
+    assert!(!restarted.starts_on("new"));
+
+    let mut first = Web::new(&one_step());
+    first
+        .delete("a1")
+        .delete("a2")
+        .head
+        .rollout_state
+        .health
+        .releases
+        .clear();
+    assert!(!first.write("new").create("b1").starts_on("new"));
+}
+
+#[test]
+fn the_rules_of_a_user_hold_a_release_back() {
+    let starts = |rollout: Value, change: fn(&mut Web)| {
+        let mut web = Web::new(&rollout);
+        change(&mut web);
+        web.write("new").create("b1").starts_on("new")
+    };
+    let (step, zone) = (json!({"pods": 1}), json!({"zones": ["east"]}));
+    assert!(starts(one_step(), |_| {}));
+    assert!(!starts(canary(&json!([step, {"pause": {}}])), |_| {}));
+    assert!(!starts(canary(&json!([zone])), |_| {}));
+    assert!(!starts(one_step(), |web| web.inputs.control.paused = true));
+    assert!(!starts(one_step(), |web| web.spec.suspend = true));
+    assert!(!starts(one_step(), |web| web.spec.pin = Some(Pin { revision: 1 })));
+
+    // The step before a pause still chooses a new pod, and no more of them than it says.
+    let mut web = Web::new(&canary(&json!([step, {"pause": {}}])));
+    web.write("new")
+        .create("b1")
+        .start("b1", 1)
+        .start("b2", 1)
+        .after(1);
+    assert!(matches!(web.canaries()[..], ["b1" | "b2"]));
+}
+
+#[test]
+fn content_that_only_the_old_pods_rejected_returns_with_its_release() {
+    let rejected = |rollout: &Value| {
+        let mut web = Web::new(rollout);
+        assert!(web.write("new").refuse(2).is_rolled_back());
+        web
+    };
+    for rollout in [one_step(), json!({"strategy": "Quorum"}), json!({})] {
+        assert!(
+            !rejected(&rollout).after(100).create("b1").is_rolled_back(),
+            "{rollout}"
+        );
+
+        let mut unrelated = rejected(&rollout);
+        assert!(
+            unrelated.after(130).create("b1").is_rolled_back(),
+            "{rollout}"
+        );
+        let published = unrelated.head.revision;
+        assert!(unrelated.start("b1", published).after(1).is_rolled_back());
+        assert!(
+            !unrelated.crash("b1").is_rolled_back(),
+            "it cannot start without it"
+        );
+    }
+    let mut immediate = rejected(&json!({}));
+    assert_eq!(immediate.create("b1").published(), "new");
+    assert_eq!(immediate.held(), Some(3));
+
+    let mut aborted = Web::new(&one_step());
+    aborted.write("new").inputs.control.abort = Some(2);
+    assert!(
+        aborted
+            .after(0)
+            .create("b1")
+            .start("b1", 1)
+            .crash("b1")
+            .is_rolled_back()
+    );
+
+    let mut shared = Web::new(&json!({}));
+    shared
+        .start("x1", 1)
+        .serve("x1")
+        .pod("x1")
+        .health
+        .template
+        .as_mut()
+        .unwrap()
+        .workload = "worker".into();
+    shared
+        .write("new")
+        .report("x1", 2, ReplicaState::Rejected)
+        .refuse(2);
+    assert!(
+        shared.create("b1").is_rolled_back(),
+        "another workload has refused it too"
+    );
+}
+
+#[test]
+fn the_new_pods_vote_for_the_old_ones() {
+    let after_vote = |state| {
+        let mut web = Web::new(&json!({"strategy": "Quorum", "quorum": 2}));
+        web.create("b1").write("new").refuse(2);
+        assert!(
+            web.head
+                .rollout_state
+                .rollout
+                .as_ref()
+                .is_some_and(|active| active.mode == RolloutMode::Vote)
+        );
+        web.start("b1", 1).report("b1", 2, state).after(1);
+        web
+    };
+    let mut accepted = after_vote(ReplicaState::Staged);
+    assert_eq!((accepted.published(), accepted.held()), ("new", Some(1)));
+    assert!(!accepted.after(60).is_rolled_back());
+    assert!(after_vote(ReplicaState::Rejected).is_rolled_back());
+}
+
+#[test]
+fn old_pods_that_fail_get_their_files_back_but_no_older_secret() {
+    let held = |secrets: &str, do_fail: bool| {
+        let mut web = Web::new(&json!({"gates": [{"name": "ready", "podsReady": {}}]}));
+        web.desired.secrets = Some(secrets.into());
+        web.write("new").apply("a1", 2).apply("a2", 2).create("b1");
+        if do_fail {
+            web.crash("a1").crash("a2");
+        }
+        assert_eq!(web.after(5).published(), "new");
+        web.held()
+    };
+    assert_eq!(held("first", true), Some(1));
+    assert_eq!(held("first", false), None);
+    assert_eq!(held("second", true), None);
+}
+
+#[test]
+fn a_rotation_reaches_the_old_pods() {
+    let mut stalled = Web::new(&one_step());
+    stalled.write("new").create("b1").start("b1", 2).after(30);
+    assert!(!releases::is_any_stalled(&stalled.head, &stalled.inputs));
+    stalled.after(31);
+    assert!(releases::is_any_stalled(&stalled.head, &stalled.inputs));
+    stalled.desired = Desired {
+        is_rotation: true,
+        ..desired(bundle("old, rotated"))
+    };
+    assert_eq!(
+        stalled.after(0).release().stage(),
+        Some(ReleaseStage::Yielding)
+    );
+    assert!(!stalled.starts_on("old, rotated"));
+    assert!(matches!(stalled.after(2).canaries()[..], ["a1" | "a2"]));
+
+    let mut held = Web::in_release();
+    assert_eq!(held.after(25).held(), Some(1));
+    held.desired.secrets = Some("second".into());
+    held.write("new, rotated").apply("b1", 3).after(1).after(25);
+    assert_eq!((held.published(), held.held()), ("new, rotated", None));
+}
+
+#[test]
+fn one_new_pod_tries_the_old_files_before_the_others() {
+    let probing = || {
+        let mut web = Web::in_release();
+        web.start("b2", 2).after(1).crash("b2");
+        let content = web.release().content.as_ref().unwrap();
+        assert!(web.is_rolled_back() && web.release().current.keeps.contains(&2));
+        assert_eq!(content.probes, [pod_id("b2")].into());
+        web.apply("b2", 1).after(1);
+        web
+    };
+    let mut usable = probing();
+    usable.pod("b2").health.start.oldest_run = Some(START + 100);
+    assert!(
+        usable
+            .serve("b2")
+            .after(1)
+            .release()
+            .current
+            .keeps
+            .is_empty()
+    );
+    assert!(usable.after(60).is_rolled_back());
+
+    let mut unusable = probing();
+    let release = unusable.crash("b2").release();
+    assert_eq!(release.stage(), Some(ReleaseStage::Stranded));
+    assert_eq!(release.current.needs.as_ref().unwrap().revision, 2);
+    assert!(release.current.keeps.contains(&2));
+    assert!(unusable.after(60).is_rolled_back());
+    // The pod recovers with the content of its release, so an outage was the cause.
+    assert!(
+        !unusable
+            .apply("b2", 2)
+            .serve("b2")
+            .after(25)
+            .is_rolled_back()
+    );
+}
+
+#[test]
+fn serving_new_pods_keep_the_content_of_their_release() {
+    let mut superseded = Web::in_release();
+    superseded
+        .start("b2", 2)
+        .serve("b2")
+        .after(1)
+        .write("newer");
+    assert!(superseded.starts_on("newer") && superseded.release().current.keeps.contains(&2));
+    assert_eq!(superseded.canaries().len(), 1);
+
+    let mut reverted = Web::in_release();
+    let release = reverted.write("old").release();
+    assert!(release.current.keeps.contains(&2) && !release.is_probe(&pod_id("b1")));
+    assert!(
+        reverted
+            .delete("a1")
+            .delete("a2")
+            .after(1)
+            .release()
+            .is_probe(&pod_id("b1"))
+    );
+
+    let mut published = Web::in_release();
+    published
+        .after(25)
+        .delete("a1")
+        .delete("a2")
+        .after(10)
+        .crash("b1");
+    assert_eq!(published.published(), "old");
+    assert_eq!(published.release().current.hold.unwrap().revision, 2);
+}
+
+#[test]
+fn the_order_of_pod_specs_changes_only_with_a_rollback() {
+    let newest = |web: &mut Web| web.release().current.digest.clone();
+    assert_eq!(newest(Web::in_release().after(15).create("a3")), "b");
+    assert_eq!(newest(Web::in_release().delete("b1").after(15)), "a");
+    assert_eq!(newest(Web::in_release().after(25).write("old")), "a");
+
+    let mut member = Web::in_release();
+    member.delete("b1").inputs.has_lost_pods = true;
+    assert_eq!(newest(member.after(15)), "b", "its successor may come");
+
+    let mut unrecorded = Web::in_release();
+    unrecorded.head.rollout_state.health.releases.clear();
+    assert_eq!(newest(unrecorded.after(0)), "b");
+}
+
+#[test]
+fn a_release_that_stands_still_lets_edits_reach_its_old_pods() {
+    let comes_with_it = |seconds| {
+        Web::in_release()
+            .after(25)
+            .after(seconds)
+            .write("later")
+            .starts_on("later")
+    };
+    assert_eq!([500, 600].map(comes_with_it), [true, false]);
+}
+
+#[test]
+fn a_verdict_of_old_pods_fails_no_tool_before_their_successors_exist() {
+    let is_stalled = |web: &Web| !releases::may_get_new_judges(&web.head, &web.inputs);
+    let mut web = Web::new(&json!({}));
+    assert!(!is_stalled(web.write("new").refuse(2)));
+    assert!(is_stalled(web.after(3)));
+    assert!(!is_stalled(web.delete("a1").delete("a2").after(30)));
+    assert!(is_stalled(web.after(90)));
+}

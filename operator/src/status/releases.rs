@@ -1,0 +1,128 @@
+//! Says what the status shows of content that comes with a new pod spec.
+
+use kube::ResourceExt;
+use quorate_crds::{
+    DistributedConfig, DistributedConfigStatus, Phase, Release, ReleaseStage, head::Head,
+};
+
+use super::{ConditionSet, conditions::reconciling};
+use crate::{
+    Reason,
+    decide::{
+        facts::{RolloutInputs, words::name_list},
+        releases::{Restraint, may_get_new_judges, restraint},
+    },
+    store::{Pod, health::Role},
+};
+
+/// Keeps deploy tools waiting while the outcome of a release is open. `shown` is the last status.
+#[must_use]
+pub fn with_releases(
+    conditions: ConditionSet,
+    shown: Option<&DistributedConfigStatus>,
+    head: &Head,
+    inputs: &RolloutInputs,
+) -> ConditionSet {
+    let rolled_back = head
+        .rollout_state
+        .rolled_back
+        .as_ref()
+        .map(|of| of.revision);
+    let is_announced = shown.is_some_and(|status| {
+        status.phase == Some(Phase::RolledBack) && status.rolled_back == rolled_back
+    });
+    let keeps_other_files = || {
+        let mut pods = inputs.reporting();
+        pods.any(|(pod, report)| {
+            pod.health.role == Role::Unsuited && !report.has_files_of(head.revision)
+        })
+    };
+    match conditions.reason {
+        Reason::RolledBack if !is_announced && may_get_new_judges(head, inputs) => reconciling(
+            Reason::RolloutProgressing,
+            "the old pods have rejected it, and pods of a new version would try it again"
+                .to_owned(),
+        ),
+        Reason::Published if conditions.ready == Some(true) && keeps_other_files() => {
+            ConditionSet {
+                ready: Some(false),
+                reconciling: true,
+                ..conditions
+            }
+        }
+        _ => conditions,
+    }
+}
+
+/// The workloads whose new pods fail both with the content of their release and without it.
+fn stranded(head: &Head) -> Option<String> {
+    let releases = head.rollout_state.health.releases.iter();
+    let stranded = releases.filter(|(_, release)| release.stage() == Some(ReleaseStage::Stranded));
+    Some(name_list(stranded.map(|(workload, _)| workload.as_str())))
+        .filter(|names| !names.is_empty())
+}
+
+/// The next step if the new pods of a release cannot go back to the published files.
+pub(super) fn next_step(config: &DistributedConfig, head: &Head) -> Option<String> {
+    let (workloads, annotations) = (stranded(head)?, config.annotations());
+    let way_back = match annotations.get("meta.helm.sh/release-name") {
+        Some(release) if !config.labels().contains_key("helm.toolkit.fluxcd.io/name") => {
+            let namespace = annotations.get("meta.helm.sh/release-namespace").cloned();
+            let namespace = namespace.or_else(|| config.namespace()).unwrap_or_default();
+            format!("with `helm rollback {release:.53} -n {namespace:.63}`")
+        }
+        _ => "by reverting their commit, or by applying the previous manifests".to_owned(),
+    };
+    Some(format!(
+        "correct the release of {workloads}, whose new pods fail on the old files too, or roll \
+         back its pod spec and its files together {way_back}"
+    ))
+}
+
+/// What the releases wait for, and which of their old pods keep older files. `is_withheld` says
+/// whether the sources have a change that is neither published nor on trial.
+pub(super) fn notes(
+    config: &DistributedConfig,
+    head: &Head,
+    (inputs, is_withheld): (&RolloutInputs, bool),
+) -> Vec<String> {
+    let state = &head.rollout_state;
+    let step = state.rollout.as_ref().and_then(|active| active.mode.step());
+    let obstacle = match restraint(&config.spec, step, inputs) {
+        _ if state.rollout.is_none() && !is_withheld => None,
+        Some(Restraint::Pin) => Some("the pin is removed"),
+        Some(Restraint::Suspension) => Some("`spec.suspend` is removed"),
+        _ if state.rollout.is_none() => Some("it is no longer held"),
+        Some(Restraint::Pause) => Some("the rollout has passed its pause"),
+        Some(Restraint::TargetedStep) => Some("its steps by label, zone or node are complete"),
+        None => None,
+    };
+    let mut notes = Vec::new();
+    for (workload, release) in &state.health.releases {
+        let pods = || inputs.pods.iter().filter(|pod| !pod.terminating);
+        let is_waiting = |pod: &Pod| is_new(pod, workload, release) && !pod.ready;
+        if let Some(obstacle) =
+            obstacle.filter(|_| release.since.is_some() && pods().any(is_waiting))
+        {
+            notes.push(format!(
+                "the release of {workload} may be waiting for this change: its new pods are not \
+                 ready, and start on the earlier files until {obstacle}"
+            ));
+        }
+        let is_held = |pod: &&Pod| {
+            let is_own = (pod.health.template.iter()).any(|of| of.workload == *workload);
+            is_own && state.holds(&pod.uid) && !is_new(pod, workload, release)
+        };
+        let held = name_list(pods().filter(is_held).map(|pod| pod.name.as_str()));
+        if !held.is_empty() {
+            notes.push(format!(
+                "the old pods of {workload} keep their earlier files until they are replaced: {held}"
+            ));
+        }
+    }
+    notes
+}
+
+fn is_new(pod: &Pod, workload: &str, release: &Release) -> bool {
+    (pod.health.template.iter()).any(|of| of.workload == workload && release.current.has(&of.hash))
+}
