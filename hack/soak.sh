@@ -50,13 +50,16 @@ soak SKEW_BASE=e63575d quorate-tests skew::
 soak SKEW_BASE=4bc51ed quorate-tests skew::
 soak PAGES_OF=releases quorate-tour readme::
 soak "QUORATE_SEED=$QUORATE_SEED" quorate-tour spring_boot:: node_service::
-soak "QUORATE_SEED=$QUORATE_SEED" quorate-tests watchers::compared::
+soak "QUORATE_SEED=$QUORATE_SEED" quorate-tests watchers::compared:: node::releases::
 soak REQUESTS=5000 quorate-sim-api-server cluster::
 make simulate SEEDS=10000 || failed+=("make simulate SEEDS=10000")
 twins=(twins "FROM=$(cksum <<<"$QUORATE_SEED" | cut -d ' ' -f 1)")
 make "${twins[@]}" || failed+=("make ${twins[*]}")
 # Configs with sidecars are drawn from 10000000000 on.
 twins=(twins SEEDS=150 "FROM=$((10000000000 + ${twins[1]#FROM=}))")
+make "${twins[@]}" || failed+=("make ${twins[*]}")
+# Deploys that change the image and the config together.
+twins=(twins SEEDS=90 "FROM=$((10000000000 + ${twins[2]#FROM=}))")
 make "${twins[@]}" || failed+=("make ${twins[*]}")
 # These scenarios are rarely drawn, and too long for test-all.
 for seed in 86044 86107 101089 101117; do

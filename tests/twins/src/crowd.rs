@@ -29,11 +29,13 @@ const GOOD: Content = Content {
     settings: 1,
     flaw: None,
     password: 0,
+    keys: crate::scenario::Keys::INITIAL,
 };
 const BAD: Content = Content {
     settings: 2,
     flaw: Some(Flaw::Crash),
     password: 0,
+    keys: crate::scenario::Keys::INITIAL,
 };
 
 /// The pods of each workload that gets a release.

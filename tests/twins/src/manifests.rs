@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use crate::{
     configs, gate,
     scenario::{
-        Content, Defect, Delivery, Flaw, Gate, Kind, Scenario, SourceUse, Spelling, Strategy,
+        Content, Defect, Delivery, Flaw, Gate, Keys, Kind, Scenario, SourceUse, Spelling, Strategy,
     },
     time::{BAKE_TIME, FAILURE_THRESHOLD, PROBE_PERIOD, PROGRESS_DEADLINE, SETTLE_TIME, span},
 };
@@ -27,6 +27,8 @@ const MODE: &str = "MODE";
 pub struct Version {
     pub replicas: usize,
     pub release: u32,
+    /// The key that its program needs.
+    pub key: u32,
     pub defect: Option<Defect>,
     /// The number of the settings that a checksum or a generated name stands for.
     pub settings: u32,
@@ -67,8 +69,9 @@ pub fn required_name(delivery: Delivery, version: Version) -> String {
 
 pub fn settings(name: &str, content: Content) -> Value {
     let flaw = content.flaw.map(|flaw| format!("{flaw:?}"));
-    json!({"metadata": {"name": name},
-        "data": {"SERIAL": content.settings.to_string(), "FLAW": flaw.unwrap_or("none".into())}})
+    let Keys { first, last } = content.keys;
+    json!({"metadata": {"name": name}, "data": {"SERIAL": content.settings.to_string(),
+        "FLAW": flaw.unwrap_or("none".into()), "KEYS": format!("{first}-{last}")}})
 }
 
 pub fn login(content: Content) -> Value {
@@ -85,10 +88,18 @@ pub fn content(settings: &Value, login: Value) -> Option<Content> {
 /// Reads the keys of the settings, and a password.
 pub fn parse_content(data: &Value, password: &str) -> Option<Content> {
     let mut flaws = Flaw::ALL.into_iter();
+    let keys = || {
+        let (first, last) = data["KEYS"].as_str()?.split_once('-')?;
+        Some(Keys {
+            first: first.parse().ok()?,
+            last: last.parse().ok()?,
+        })
+    };
     Some(Content {
         settings: data["SERIAL"].as_str()?.parse().ok()?,
         flaw: flaws.find(|flaw| data["FLAW"] == format!("{flaw:?}")),
         password: password.parse().ok()?,
+        keys: keys().unwrap_or_default(),
     })
 }
 
@@ -155,8 +166,17 @@ pub fn items(list: &Value) -> impl Iterator<Item = &Value> {
 pub fn image(version: Version) -> String {
     match version.defect {
         Some(Defect::Image) => BROKEN_IMAGE.to_owned(),
+        _ if version.key > 0 => format!("app:{}-key{}", version.release, version.key),
         _ => format!("app:{}", version.release),
     }
+}
+
+/// The key that the program in an image needs.
+pub fn needed_key(image: &str) -> u32 {
+    let key = image
+        .split_once("-key")
+        .and_then(|(_, key)| key.parse().ok());
+    key.unwrap_or_default()
 }
 
 pub fn service_account(scenario: &Scenario) -> Value {

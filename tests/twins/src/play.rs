@@ -10,7 +10,7 @@ use crate::{
     history::{History, Occurrence},
     invariants,
     manifests::{self, NODES, Version},
-    scenario::{Content, Defect, Event, Pause, Role, Scenario},
+    scenario::{Content, Defect, Deploy, Event, KeyChange, Pause, Role, Scenario},
     site::Site,
     time::{self, SETTLE_TIME, Time, seconds},
     tool::{self, Outcome, Purpose, Wait},
@@ -44,6 +44,8 @@ struct Play<'a> {
     version: Version,
     /// The highest number that settings have had, which a rollback does not lower.
     last_settings: u32,
+    /// What was deployed before the last [`Event::Deploy`].
+    before_deploy: (Version, Content),
     occurrences: Vec<Occurrence>,
     waits: Vec<Wait>,
     began: Time,
@@ -63,6 +65,7 @@ pub async fn play(site: &Site, scenario: &Scenario) -> Result<History> {
             ..Version::default()
         },
         last_settings: 0,
+        before_deploy: (Version::default(), Content::default()),
         waits: Vec::new(),
         occurrences: Vec::new(),
         began: time::now(),
@@ -253,6 +256,14 @@ impl<'a> Play<'a> {
                 self.version.release += 1;
                 self.set_template().await?;
             }
+            Event::Deploy(deploy) => self.deploy(deploy).await?,
+            Event::TakeBack => {
+                let password = self.content.password;
+                (self.version, self.content) = self.before_deploy;
+                self.content.password = password;
+                self.write_sources().await?;
+                self.set_template().await?;
+            }
             Event::Downgrade => {
                 self.version.release = self.version.release.saturating_sub(1);
                 self.set_template().await?;
@@ -280,6 +291,26 @@ impl<'a> Play<'a> {
             }
         }
         Ok(())
+    }
+
+    async fn deploy(&mut self, deploy: Deploy) -> Result<()> {
+        self.before_deploy = (self.version, self.content);
+        self.version.release += 1;
+        self.version.key += u32::from(deploy.keys != KeyChange::Same);
+        self.content.keys.last = self.version.key;
+        if deploy.keys == KeyChange::Renamed {
+            self.content.keys.first = self.version.key;
+        }
+        let change = deploy.flaw.map_or(Event::GoodChange, Event::BadChange);
+        if deploy.is_template_first {
+            self.set_template().await?;
+            self.pass(seconds(deploy.gap_seconds)).await?;
+            self.change_sources(change).await
+        } else {
+            self.change_sources(change).await?;
+            self.pass(seconds(deploy.gap_seconds)).await?;
+            self.set_template().await
+        }
     }
 
     async fn change_sources(&mut self, event: Event) -> Result<()> {

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result};
 use kube::{ResourceExt, api::DynamicObject};
+use quorate_crds::TEMPLATE_LABELS;
 use serde_json::{Value, json};
 
 use crate::{
@@ -26,6 +27,8 @@ pub struct Pod {
     pub name: String,
     pub uid: String,
     pub node: String,
+    /// The hash of its template.
+    pub template: Option<String>,
     pub container: Container,
     pub placed_at: Option<Time>,
     pub deleted_at: Option<Time>,
@@ -66,6 +69,7 @@ impl Pod {
             name: object.name_any(),
             uid: object.uid().unwrap_or_default(),
             node: node.unwrap_or(NODES[0]).to_owned(),
+            template: (TEMPLATE_LABELS.iter()).find_map(|name| object.labels().get(*name).cloned()),
             container: Container::new(now),
             placed_at: None,
             deleted_at: None,
@@ -242,6 +246,7 @@ impl Pod {
                     content,
                     is_recovering: world.needs_recovery,
                     defect: self.defect,
+                    needed_key: manifests::needed_key(&self.image),
                     first_member_since: is_first_member.then_some(first_start),
                     has_logged_in: world.accepts(content.password, now),
                     has_reloaded: false,

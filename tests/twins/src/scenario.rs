@@ -222,6 +222,10 @@ pub enum Event {
     Release {
         with_good_change: bool,
     },
+    /// A new image together with new settings, for pods that read a config.
+    Deploy(Deploy),
+    /// The image and the settings from before the last [`Self::Deploy`] return together.
+    TakeBack,
     BrokenImage,
     /// A new value of a variable in the pod template, with which each run works only for a while.
     BadVariable,
@@ -276,6 +280,42 @@ pub enum Event {
     OperatorStop,
 }
 
+/// A new version of the program, and the settings that are written for it.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Deploy {
+    pub keys: KeyChange,
+    pub flaw: Option<Flaw>,
+    pub is_template_first: bool,
+    /// The time between the two writes.
+    pub gap_seconds: u64,
+}
+
+/// Which key the new version needs.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum KeyChange {
+    /// That of its predecessor.
+    Same,
+    /// A new one, beside which the settings keep the old one.
+    Added,
+    /// A new one, which takes the place of the old one.
+    Renamed,
+}
+
+/// The numbered keys that some settings have. Each version of the program needs one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Keys {
+    pub first: u32,
+    pub last: u32,
+}
+
+impl Keys {
+    pub const INITIAL: Self = Self { first: 0, last: 0 };
+
+    pub const fn has(self, key: u32) -> bool {
+        self.first <= key && key <= self.last
+    }
+}
+
 /// What is wrong with a pod template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Defect {
@@ -322,6 +362,7 @@ pub struct Content {
     pub settings: u32,
     pub flaw: Option<Flaw>,
     pub password: u32,
+    pub keys: Keys,
 }
 
 impl Scenario {
@@ -331,6 +372,10 @@ impl Scenario {
 
     pub fn has(&self, wanted: Event) -> bool {
         self.events().any(|event| event == wanted)
+    }
+
+    pub fn has_deploy(&self) -> bool {
+        self.events().any(|event| matches!(event, Event::Deploy(_)))
     }
 }
 
@@ -394,6 +439,9 @@ impl fmt::Display for Scenario {
 impl fmt::Display for Content {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "s{}p{}", self.settings, self.password)?;
+        if self.keys != Keys::INITIAL {
+            write!(out, "k{}-{}", self.keys.first, self.keys.last)?;
+        }
         self.flaw.map_or(Ok(()), |flaw| write!(out, "/{flaw:?}"))
     }
 }

@@ -43,6 +43,8 @@ pub struct Run {
     pub content: Content,
     pub is_recovering: bool,
     pub defect: Option<Defect>,
+    /// The key without which it exits.
+    pub needed_key: u32,
     /// For a StatefulSet's first member: when its pod first started.
     pub first_member_since: Option<Time>,
     /// Whether the database took the login at the start.
@@ -107,7 +109,8 @@ impl World {
             Some(Defect::Variable) => age >= ready_after + LATE_CRASH,
             Some(Defect::Requests) | None => false,
         };
-        if is_defect_fatal || is_locked_out || is_flaw_fatal {
+        let lacks_key = !run.content.keys.has(run.needed_key);
+        if is_defect_fatal || is_locked_out || is_flaw_fatal || lacks_key {
             return if age >= FAILED_START {
                 Behaviour::Exits(1)
             } else {

@@ -107,7 +107,11 @@ impl Reader {
 /// Lets a process read its files again, and returns whether it accepts them.
 fn reload(run: &mut Run, files: Content, means: Reload, can_log_in: bool) -> bool {
     let kept = Some(Flaw::RefusedButKept);
-    if files.flaw == Some(Flaw::Refused) || (means == Reload::HookWithLogin && !can_log_in) {
+    let refuses_keys = means != Reload::Watch && !files.keys.has(run.needed_key);
+    if refuses_keys
+        || files.flaw == Some(Flaw::Refused)
+        || (means == Reload::HookWithLogin && !can_log_in)
+    {
         return false;
     }
     let flaw = if run.content.flaw == kept {
@@ -131,6 +135,7 @@ mod tests {
             content: OLD,
             is_recovering: false,
             defect: None,
+            needed_key: 0,
             first_member_since: None,
             has_logged_in: true,
             has_reloaded: false,

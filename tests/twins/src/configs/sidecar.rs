@@ -65,6 +65,7 @@ impl Sidecar {
             format!("--node-name={}", pod.node),
         ])?;
         options.watches_files = reload == Reload::Watch;
+        options.template.clone_from(&pod.template);
         let mut shared = Shared::new(options, Arc::new(Boottime));
         let (caller, calls) = mpsc::unbounded_channel();
         if reload != Reload::Watch {

@@ -1,4 +1,4 @@
-//! What the highest seeds draw instead of a protected workload: a config that sidecars read.
+//! What high seeds draw instead of a protected workload: a config that sidecars read.
 
 use super::{Dice, only_if, trials::after};
 use crate::scenario::{
@@ -14,7 +14,7 @@ pub const FIRST_SEED: u64 = 10_000_000_000;
 const WITH_SELECTOR: u64 = 50;
 
 /// The seconds before the first event. Gates leave out a pod that has been ready for less than ten.
-const WARM_UP: u64 = 12;
+pub(super) const WARM_UP: u64 = 12;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Story {
@@ -143,7 +143,7 @@ fn flaw(dice: &Dice, scenario: &Scenario, config: Config) -> Flaw {
     ])
 }
 
-const fn at_rest(event: Event) -> Step {
+pub(super) const fn at_rest(event: Event) -> Step {
     Step {
         pause: Pause::UntilRest,
         event,

@@ -1,6 +1,7 @@
 //! Draws the scenario of a seed. Any change here gives the seeds other scenarios.
 
 mod configs;
+mod deploys;
 pub mod halts;
 mod releases;
 mod trials;
@@ -47,6 +48,9 @@ fn only_if(is_possible: bool, weight: u64) -> u64 {
 }
 
 pub fn scenario(seed: u64) -> Scenario {
+    if seed >= deploys::FIRST_SEED {
+        return deploys::scenario(&Dice(Random::from_seed(&format!("deploys {seed}"))), seed);
+    }
     if seed >= configs::FIRST_SEED {
         return configs::scenario(&Dice(Random::from_seed(&format!("configs {seed}"))), seed);
     }

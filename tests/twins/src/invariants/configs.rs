@@ -6,7 +6,7 @@ use super::{Violation, endings, is_down};
 use crate::{
     container::LONGEST_BACK_OFF,
     history::{Ending, History, Moment, PodView},
-    scenario::{Config, Event, Scenario},
+    scenario::{Config, Event, KeyChange, Scenario},
     time::{KUBELET_DELAY, seconds},
 };
 
@@ -20,7 +20,14 @@ const RETURN_OF_PASSWORD: Duration = seconds(45);
 
 pub fn violations(scenario: &Scenario, config: Config, history: &History) -> Vec<Violation> {
     let flawed = |moment: &Moment| moment.live_pods().filter(|pod| pod.has_flaw()).count();
-    let spread = history.time_with(&history.protected, |moment| flawed(moment) > 1);
+    // All pods that a release starts are its canary, and none of them serves with such settings.
+    let is_at_risk = |pod: &&PodView| {
+        let is_old = pod.seen_at <= history.began;
+        pod.has_flaw() && (!scenario.has_deploy() || is_old)
+    };
+    let spread = history.time_with(&history.protected, |moment| {
+        moment.live_pods().filter(is_at_risk).count() > 1
+    });
     let green = history.time_with(&history.protected, |moment| {
         moment.status.ready == Some(true) && is_down(scenario, moment) && flawed(moment) > 0
     });
@@ -30,6 +37,10 @@ pub fn violations(scenario: &Scenario, config: Config, history: &History) -> Vec
             Violation::BadChangeSpreads,
         ),
         (takes_last_pod(scenario, history), Violation::LastPodTaken),
+        (
+            crashes_needlessly(scenario, config, history),
+            Violation::ReleaseStartsOnOldFiles,
+        ),
         (
             green > NOTICE + history.lag + history.operator_absence,
             Violation::GreenOverBrokenService,
@@ -56,6 +67,21 @@ pub fn allowance(scenario: &Scenario, history: &History) -> Duration {
         .sum()
 }
 
+/// Whether a new pod of a good release has crashed, although its settings were written first and
+/// nothing else has happened. Its plain twin starts at once.
+fn crashes_needlessly(scenario: &Scenario, config: Config, history: &History) -> bool {
+    let [step] = scenario.steps.as_slice() else {
+        return false;
+    };
+    let is_plain_deploy = matches!(step.event, Event::Deploy(deploy) if deploy.flaw.is_none() && !deploy.is_template_first);
+    let moments = history.protected.between(history.began, history.ended);
+    let mut pods = moments.iter().flat_map(|moment| &moment.pods);
+    let is_judged_at_once = history.operator_absence.is_zero() && config.rollout.is_canary();
+    is_plain_deploy
+        && is_judged_at_once
+        && pods.any(|pod| pod.seen_at > history.began && pod.crashes > 0)
+}
+
 /// Whether the only serving pod has got bad settings in place of a canary that was deleted.
 fn takes_last_pod(scenario: &Scenario, history: &History) -> bool {
     let mut occurrences = history.occurrences.iter();
@@ -78,11 +104,10 @@ fn takes_last_pod(scenario: &Scenario, history: &History) -> bool {
 /// Only the health gate allows evictions, and a password that comes early is no reason for one.
 fn judge_ending(config: Config, history: &History, ending: &Ending) -> Option<Violation> {
     let mut earlier = (history.occurrences.iter()).filter(|earlier| earlier.at < ending.at);
-    let has_cause = earlier.any(|earlier| {
-        matches!(
-            earlier.event,
-            Event::BadChange(_) | Event::Outage { .. } | Event::Revocation
-        )
+    let has_cause = earlier.any(|earlier| match earlier.event {
+        Event::BadChange(_) | Event::Outage { .. } | Event::Revocation => true,
+        Event::Deploy(deploy) => deploy.flaw.is_some() || deploy.keys == KeyChange::Renamed,
+        _ => false,
     });
     let pod = ending.pod.clone();
     if !config.rollout.has_health_gate() || !has_cause {

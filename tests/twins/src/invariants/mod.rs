@@ -80,6 +80,10 @@ pub enum Violation {
         pod: String,
     },
     GoodChangeLost,
+    /// The pods lack the image that their twins have.
+    ReleaseLost,
+    /// A new pod has crashed for lack of the settings that came with it.
+    ReleaseStartsOnOldFiles,
     /// A config's newest password has become valid, and has not reached all pods.
     PasswordLost,
     /// The bad settings of a Canary were on several pods at once.
@@ -117,6 +121,8 @@ impl Violation {
             | Self::NeedlessEviction { .. }
             | Self::TwoPodsEndedAtOnce { .. } => Invariant::Endings,
             Self::GoodChangeLost
+            | Self::ReleaseLost
+            | Self::ReleaseStartsOnOldFiles
             | Self::PasswordLost
             | Self::BakeNeverEnds
             | Self::RotationBlocked => Invariant::GoodChange,
@@ -265,6 +271,8 @@ impl<'a> End<'a> {
         } else {
             Violation::GoodChangeLost
         };
+        let lacks_image = (self.plain.live_pods().next())
+            .is_some_and(|twin| protected.live_pods().any(|pod| pod.image != twin.image));
         let checks = [
             (
                 self.is_rotation_due && has_old_password,
@@ -274,6 +282,10 @@ impl<'a> End<'a> {
             (lacks_pods, Violation::PodsMissing),
             (stays_down, Violation::StaysDown),
             (is_lost, loss),
+            (
+                self.scenario.has_deploy() && is_twin_well && lacks_image,
+                Violation::ReleaseLost,
+            ),
             (
                 is_twin_well && has_arrived && status.is_baking && !awaits_a_pod,
                 Violation::BakeNeverEnds,

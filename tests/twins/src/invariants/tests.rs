@@ -14,6 +14,7 @@ pub const OLD: Content = Content {
     settings: 0,
     flaw: None,
     password: 0,
+    keys: crate::scenario::Keys::INITIAL,
 };
 pub const GOOD: Content = Content { settings: 1, ..OLD };
 pub const BAD: Content = Content {

@@ -1,0 +1,129 @@
+//! What the highest seeds draw: a deploy that changes the image and a config together.
+
+use super::{
+    Dice,
+    configs::{WARM_UP, at_rest},
+    only_if,
+    trials::after,
+};
+use crate::scenario::{
+    Application, Config, DatabaseUse, Deploy, Event, Flaw, Gate, KeyChange, Kind, Releases, Reload,
+    Role, Rollout, Scenario, SourceUse, Spelling, Step, Strategy, Workload,
+};
+
+pub const FIRST_SEED: u64 = 20_000_000_000;
+
+pub(super) fn scenario(dice: &Dice, seed: u64) -> Scenario {
+    let own_steps = |has_health_gate| Rollout::OwnSteps { has_health_gate };
+    let rollout = dice.weighted(&[
+        (6, Rollout::DefaultSteps),
+        (4, own_steps(true)),
+        (2, own_steps(false)),
+        (3, Rollout::Immediate),
+        (2, Rollout::Quorum),
+        (1, Rollout::Absent),
+    ]);
+    let deploy = Deploy {
+        keys: dice.weighted(&[
+            (2, KeyChange::Same),
+            (3, KeyChange::Added),
+            (5, KeyChange::Renamed),
+        ]),
+        flaw: dice.weighted(&[
+            (3, None),
+            (only_if(rollout.has_health_gate(), 1), Some(Flaw::Crash)),
+        ]),
+        is_template_first: dice.percent(35),
+        gap_seconds: dice.weighted(&[(5, 0), (2, 2), (1, 12)]),
+    };
+    Scenario {
+        seed,
+        workload: workload(dice, rollout),
+        application: Application {
+            role: Role::Server,
+            database: dice.pick(&[DatabaseUse::AtStart, DatabaseUse::InProbe]),
+            start_seconds: dice.weighted(&[(3, 1), (2, 3), (1, 11)]),
+            reloads: true,
+        },
+        config: Some(Config {
+            rollout,
+            reload: dice.pick(&[Reload::Watch, Reload::Hook]),
+            has_selector: dice.percent(50)
+                || matches!(rollout, Rollout::Quorum | Rollout::Immediate),
+        }),
+        steps: [
+            vec![after(WARM_UP, Event::Deploy(deploy))],
+            sequel(dice, deploy),
+        ]
+        .concat(),
+    }
+}
+
+fn workload(dice: &Dice, rollout: Rollout) -> Workload {
+    let stateful = Kind::StatefulSet {
+        spelling: Spelling::Absent,
+        is_parallel: false,
+        first_ordinal: 0,
+    };
+    let gate = dice.weighted(&[
+        (3, Gate::Absent),
+        (only_if(rollout != Rollout::Absent, 1), Gate::Answered),
+    ]);
+    Workload {
+        kind: dice.weighted(&[
+            (4, Kind::Deployment(Strategy::Default)),
+            (2, Kind::Deployment(Strategy::Recreate)),
+            (2, stateful),
+        ]),
+        replicas: dice.weighted(&[(2, 1), (4, 2), (3, 3), (1, 4)]),
+        has_budget: false,
+        sources: SourceUse::Volumes,
+        refuses_copies: false,
+        releases: Releases {
+            gate,
+            ..Releases::default()
+        },
+    }
+}
+
+/// What follows the deploy. If its new version cannot use the old settings either, only a person
+/// can end a bad one.
+fn sequel(dice: &Dice, deploy: Deploy) -> Vec<Step> {
+    let soon = dice.pick(&[0, 2, 6]);
+    let (back, correction) = (at_rest(Event::TakeBack), at_rest(Event::GoodChange));
+    let is_good = deploy.flaw.is_none();
+    let ends_by_itself = is_good || deploy.keys == KeyChange::Same;
+    let rotation = after(soon, Event::Rotation { early_seconds: 0 });
+    let sequels: [(u64, &[Step]); 8] = [
+        (only_if(ends_by_itself, 6), &[]),
+        (
+            only_if(ends_by_itself, 2),
+            &[after(soon, Event::OperatorStop)],
+        ),
+        (3, &[back]),
+        (1, &[after(soon + 4, Event::TakeBack)]),
+        (2, &[correction]),
+        (only_if(is_good, 1), &[after(soon, Event::GoodChange)]),
+        (only_if(is_good, 1), &[rotation, at_rest(Event::Revocation)]),
+        (only_if(is_good, 1), &[after(soon, Event::Drain)]),
+    ];
+    dice.weighted(&sequels).to_vec()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::FIRST_SEED;
+    use crate::draw::scenario;
+
+    #[test]
+    fn only_the_highest_seeds_deploy_image_and_config_together() {
+        assert!(!scenario(FIRST_SEED - 1).has_deploy());
+        let seeds = (FIRST_SEED..).take(150);
+        let all: String = seeds.map(|seed| scenario(seed).to_string()).collect();
+        let words = "Same;Added;Renamed;Some(Crash);is_template_first: true;gap_seconds: 12;\
+            Recreate;StatefulSet;Immediate;Quorum;TakeBack;OperatorStop;Rotation;Drain";
+        for word in words.split(';') {
+            assert!(all.contains(word), "{word}");
+        }
+    }
+}
