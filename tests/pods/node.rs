@@ -4,6 +4,7 @@
 mod limits;
 mod logs;
 mod migration;
+mod releases;
 mod sharing;
 mod startup;
 mod verdicts;
