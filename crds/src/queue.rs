@@ -356,6 +356,12 @@ pub struct QueueItemStatus {
     #[schemars(!flatten, with = "Option<i64>", range(min = 0), extend("default" = 0))]
     pub attempts_before_redrive: i64,
 
+    /// How many times consumers gave the message back since it was sent or redriven. After three
+    /// times, such a delivery counts as an attempt.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub given_back: Option<i64>,
+
     /// The receipt of the current attempt: its number, a '-' and a random id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 3, max = 64))]

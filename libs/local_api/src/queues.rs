@@ -234,7 +234,8 @@ pub struct Release {
     #[schemars(range(min = 0, max = MAX_DELAY_SECONDS))]
     delay: Option<f64>,
     /// Whether the receiver is ending, and the work has not failed. Then the delivery does not
-    /// count as an attempt, the message is ready at once, and the other fields have no effect.
+    /// count as an attempt, the message is ready at once, and the other fields have no effect. From
+    /// the fourth time for one message on, this is an ordinary release.
     #[serde(
         default,
         rename = "keepAttempt",
@@ -374,7 +375,7 @@ async fn receive<B: Backend>(
         if let Err(Ok(unwanted)) = answer.send(received) {
             for delivery in unwanted {
                 // Otherwise it comes again after its visibility timeout.
-                let _ = Box::pin(delivery.give_back()).await;
+                let _ = Box::pin(delivery.give_back_unseen()).await;
             }
         }
     });

@@ -74,18 +74,40 @@ async fn a_receiver_that_hangs_up_spends_no_attempt() {
         if let Ok(received) = timeout(patience, local.post(receive, &wait)).await {
             let message = &received.json["messages"][0];
             assert_eq!(message["attempts"], 1, "{}", received.text);
-            let path = format!(
-                "/v1/queues/far/{}/release",
-                message["receipt"].as_str().unwrap()
-            );
-            local
-                .post(&path, &json!({"keepAttempt": true}))
-                .await
-                .is(204);
+            let receipt = message["receipt"].as_str().unwrap();
+            let path = format!("/v1/queues/far/{receipt}/ack");
+            local.post(&path, &json!({})).await.is(204);
+            let next = json!({"payload": "x"});
+            local.post("/v1/queues/far/messages", &next).await.is(201);
         }
     }
     assert_eq!(
         local.post(receive, &wait).await.json["messages"][0]["attempts"],
         1
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_three_shutdowns_keep_the_attempt() {
+    let local = LocalApi::new(&[]).await;
+    let message = json!({"payload": "x"});
+    local
+        .post("/v1/queues/far/messages", &message)
+        .await
+        .is(201);
+    for attempt in [1, 1, 1, 1, 2] {
+        let received = local
+            .post("/v1/queues/far/receive", &json!({"wait": 300}))
+            .await;
+        let message = &received.json["messages"][0];
+        assert_eq!(message["attempts"], attempt, "{}", received.text);
+        let path = format!(
+            "/v1/queues/far/{}/release",
+            message["receipt"].as_str().unwrap()
+        );
+        local
+            .post(&path, &json!({"keepAttempt": true}))
+            .await
+            .is(204);
+    }
 }

@@ -189,6 +189,13 @@ spec:
                 format: int64
                 minimum: 0.0
                 type: integer
+              givenBack:
+                description: |-
+                  How many times consumers gave the message back since it was sent or redriven. After three
+                  times, such a delivery counts as an attempt.
+                format: int64
+                minimum: 1.0
+                type: integer
               hlc:
                 default: '0000000000000000'
                 description: The hybrid logical clock stamp of the last write.

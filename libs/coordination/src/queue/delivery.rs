@@ -145,6 +145,15 @@ impl<S: Store> Delivery<S> {
         self.queue.give_back(&self.id, &self.receipt).await
     }
 
+    /// Gives the message back before any work on it has begun. Unlike [`Delivery::give_back`], this
+    /// never spends an attempt.
+    ///
+    /// # Errors
+    /// [`QueueError::Stale`] if the message was redelivered; see [`QueueError`] for the rest.
+    pub async fn give_back_unseen(self) -> Result<(), QueueError> {
+        self.queue.give_back_unseen(&self.id, &self.receipt).await
+    }
+
     /// Releases the message like [`Delivery::release`], with this delay instead of the back-off.
     ///
     /// # Errors

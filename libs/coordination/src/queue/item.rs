@@ -16,6 +16,10 @@ pub use crate::compat::item::*;
 /// The most characters of a message.
 const LONGEST_MESSAGE: usize = 1024;
 
+/// How many times a message can be given back without spending an attempt. Without a limit, one
+/// that ends each of its consumers would stay first in its queue forever.
+pub(super) const FREE_GIVE_BACKS: i64 = 3;
+
 /// The state of a queue item. The default is an item that does not exist.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Item {
@@ -220,6 +224,7 @@ impl Item {
             state: QueueItemState::Claimed,
             attempts,
             attempts_before_redrive: self.status.attempts_before_redrive,
+            given_back: self.status.given_back,
             receipt: Some(receipt(attempts, &claim.id)),
             claimed_by: Some(claim.by.clone()),
             consumer: Some(claim.consumer.clone()),
@@ -297,6 +302,23 @@ impl Item {
         let mut next = self.returned(u32::MAX, None);
         next.status.attempts_before_redrive += 1;
         Step::Write(next, Ok(()))
+    }
+
+    /// Like [`Item::give_back`], for a consumer that has begun the work. Answers `None` if the
+    /// message was given back too often, so that the consumer must release it.
+    pub(super) fn give_back_begun(
+        &self,
+        receipt: &str,
+    ) -> Step<Self, Option<Result<(), StaleReason>>> {
+        let before = self.status.given_back.unwrap_or_default();
+        match self.give_back(receipt) {
+            Step::Answer(outcome) => Step::Answer(Some(outcome)),
+            Step::Write(..) if before >= FREE_GIVE_BACKS => Step::Answer(None),
+            Step::Write(mut next, outcome) => {
+                next.status.given_back = Some(before + 1);
+                Step::Write(next, Some(outcome))
+            }
+        }
     }
 
     /// Releases the item of an expired claim. Returns whether the claim was still the same.
@@ -378,6 +400,7 @@ impl Item {
             },
             attempts: *attempts,
             attempts_before_redrive: *attempts_before_redrive,
+            given_back: self.status.given_back,
             message: message.map(|message| message.chars().take(LONGEST_MESSAGE).collect()),
             ..QueueItemStatus::default()
         };

@@ -256,13 +256,34 @@ impl<S: Store> Queue<S> {
     }
 
     /// Gives a message back, because its consumer is ending and not because the work has failed. It
-    /// is redelivered at once, and this delivery does not count as an attempt.
+    /// is redelivered at once, and this delivery does not count as an attempt. That holds three
+    /// times for each message. After that, this call [releases](Queue::release) it, because the
+    /// message itself may be what ends its consumers.
     ///
     /// # Errors
     /// [`QueueError::Stale`] if the message was redelivered; see [`QueueError`] for the rest.
     pub async fn give_back(&self, id: &str, receipt: &str) -> Result<(), QueueError> {
+        self.give_back_by((id, receipt), |item| item.give_back_begun(receipt))
+            .await
+    }
+
+    /// Gives back a message that no handler has seen, which never costs it an attempt.
+    pub(super) async fn give_back_unseen(&self, id: &str, receipt: &str) -> Result<(), QueueError> {
+        let operation = |item: &Item| match item.give_back(receipt) {
+            Step::Answer(outcome) => Step::Answer(Some(outcome)),
+            Step::Write(next, outcome) => Step::Write(next, Some(outcome)),
+        };
+        self.give_back_by((id, receipt), operation).await
+    }
+
+    /// Releases the message if the operation has no outcome.
+    async fn give_back_by(
+        &self,
+        (id, receipt): (&str, &str),
+        operation: impl FnMut(&Item) -> Step<Item, Option<Result<(), StaleReason>>>,
+    ) -> Result<(), QueueError> {
         let known = self.cached_claim(id, receipt);
-        let done = self.run_on_item(id, known, |item| item.give_back(receipt));
+        let done = self.run_on_item(id, known, operation);
         let done = match done.await {
             // The rules of an older CRD count every delivery.
             Err(QueueError::Operation(OperationError::Refused { why, .. }))
@@ -274,8 +295,15 @@ impl<S: Store> Queue<S> {
         };
         let is_settled = done.at.state.status.receipt.as_deref() != Some(receipt);
         match done.outcome {
-            Err(now) if !(done.had_unknown_write && is_settled) => {
+            Some(Err(now)) if !(done.had_unknown_write && is_settled) => {
                 Err(self.stale((id, receipt), now))
+            }
+            None => {
+                let why = format!(
+                    "its consumers have ended during the work more than {} times",
+                    super::item::FREE_GIVE_BACKS
+                );
+                self.release(id, receipt, Some(&why)).await
             }
             _ => Ok(()),
         }

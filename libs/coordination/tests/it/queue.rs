@@ -6,6 +6,7 @@ mod consumers;
 mod delays;
 mod limits;
 mod machine;
+mod shutdowns;
 
 use std::{
     sync::{
