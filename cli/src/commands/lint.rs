@@ -139,6 +139,13 @@ pub fn check(
                 .all(|old| (old.file, old.position) != (new.file, new.position))
     };
     linter.warnings.retain(is_new);
+    // Both know empty keys, and only resolving knows what they delete.
+    warnings.retain(|old| {
+        let is_alike = |new: &Finding| {
+            (new.file, new.position, &new.object) == (old.file, old.position, &old.object)
+        };
+        !linter.warnings.iter().any(is_alike) || !old.reason.ends_with(warnings::NO_VALUE)
+    });
     warnings.append(&mut linter.warnings);
     let sorted = |mut findings: Vec<Finding>| {
         findings.sort_by_key(|finding| (finding.file, finding.position));
@@ -810,6 +817,28 @@ mod tests {
             [
                 format!("15:19: layer over, /receivers/zipkin: {reason}"),
                 format!("16:7: layer over, /batch: {reason}"),
+            ]
+        );
+    }
+
+    #[test]
+    fn an_empty_key_gets_one_warning_at_its_line() {
+        let manifests = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: m}\ndata:\n  a.yml: |\n    \
+            shop.prices:\n---\napiVersion: quorate.io/v1alpha1\nkind: DistributedConfig\n\
+            metadata: {name: web}\nspec:\n  files: [{path: a.yaml}]\n  layers:\n  \
+            - {name: base, inline: {shop: {prices: 1, tax: 2}}}\n  \
+            - {name: own, configMapRef: {name: m, key: a.yml}, keys: Nested}\n  \
+            - {name: last, keys: Nested, inline: {\n      shop.tax: }}\n";
+        let (report, _) = report(&[("web.yaml", manifests)], false);
+        let found = report.warnings.iter().map(|warning| {
+            let cause = warning.message.split(';').next().unwrap();
+            format!("{}: {cause}", warning.line)
+        });
+        assert_eq!(
+            found.collect::<Vec<_>>(),
+            [
+                "6: layer own, /shop/prices: the key has no value, so it deletes what came before it",
+                "17: layer last, /shop.tax: the key has no value, so the files do not have it",
             ]
         );
     }

@@ -4,13 +4,17 @@
 //! checks.
 
 use quorate_crds::{DistributedConfig, KeyStyle, Layer};
-use quorate_resolve::{Merged, SourceKind, SourceRef, Syntax, Tree, is_known_format};
+use quorate_resolve::{Merged, SourceKind, SourceRef, Syntax, Tree, is_known_format, keys};
 
 use super::{
     objects::{Finding, Manifests, Object},
     yaml::{Entry, Kind, Node, Position, parse, position_in_text},
 };
 use crate::pointer;
+
+/// The warning about a key such as `batch:`.
+pub const NO_VALUE: &str = "the key has no value, so the files do not have it; write {} if they \
+                            should, or null if not";
 
 /// The lines of a file. Those that are not ASCII come with the offset of each character, since a
 /// minified document asks for thousands of columns in one line.
@@ -248,13 +252,14 @@ impl Search<'_> {
         if entry.node.kind != Kind::Null || self.lines.rest(entry.position).is_none_or(is_written) {
             return;
         }
-        // Other keys than the written ones lead to the value.
-        let is_nested = layer.keys == Some(KeyStyle::Nested);
-        let merged = self.subject.merged.filter(|_| !is_nested);
-        if merged.is_some_and(|merged| removes(layer, merged, &self.path)) {
-            let reason = "the key has no value, so the files do not have it; write {} if they should, \
-                          or null if not";
-            self.warn(layer, entry.position, reason);
+        let (at, written) = self.path.split_at(path_of(layer).len());
+        let tokens = written.iter().flat_map(|key| match layer.keys {
+            Some(KeyStyle::Nested) => keys::split(key).iter().map(ToString::to_string).collect(),
+            _ => vec![key.clone()],
+        });
+        let path: Vec<String> = at.iter().cloned().chain(tokens).collect();
+        if (self.subject.merged).is_some_and(|merged| removes(layer, merged, &path)) {
+            self.warn(layer, entry.position, NO_VALUE);
         }
     }
 

@@ -10,6 +10,7 @@ use crate::{
     files::{self, Renderer},
     files_from, layers,
     masked::MaskedFiles,
+    notes::warning,
     paths,
     problem::{Location, Observer, Problem, ProblemKind, Problems},
     provenance::{Merged, Provenance},
@@ -122,6 +123,7 @@ pub fn resolve_observed(
         [
             spellings::check(merged),
             conversions::check(&root.spec, merged),
+            idle_validation(&root.spec, merged).into_iter().collect(),
         ]
     };
     let doubts: Vec<_> = merged.iter().flat_map(doubts).flatten().collect();
@@ -138,6 +140,24 @@ pub fn resolve_observed(
         }
     }
     Ok(Resolution { bundle, notes })
+}
+
+/// Warns of a schema or rules that seem to guard the files of `filesFrom`, but see no value.
+fn idle_validation(spec: &DistributedConfigSpec, merged: &Merged) -> Option<Problem> {
+    if spec.files_from.is_empty() || merged.tree.has_live_member() {
+        return None;
+    }
+    let validation = spec.validation.as_ref()?;
+    let (subject, location) = match (&validation.schema, validation.rules.is_empty()) {
+        (Some(_), _) => ("validation.schema checks", Location::Schema),
+        (None, false) => ("validation.rules check", Location::Rule(0)),
+        (None, true) => return None,
+    };
+    let reason = format!(
+        "{subject} nothing, because no layer has a value and the files of filesFrom are not merged; \
+         check these files with validation.files"
+    );
+    Some(warning(reason).within(location))
 }
 
 /// A failure has no warnings, but a file that became one string explains why values are missing.

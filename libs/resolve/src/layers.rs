@@ -141,6 +141,7 @@ impl Merger<'_> {
             self.announce(Location::Schema);
             schema::convert(schema, &mut merged.tree, &converted);
         }
+        document::empty_keys::warn(&config.spec, &mut merged);
         self.chain.pop();
         if problems.is_empty() {
             Ok(merged)

@@ -2,7 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Problem, ProblemKind, SourceRef, limits::MAX_WARNINGS};
+use crate::{
+    Problem, ProblemKind, SourceRef, document::empty_keys::EmptyKey, limits::MAX_WARNINGS,
+};
 
 /// Findings that do not keep files from being made. Layers are named as in the provenance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,6 +14,9 @@ pub struct Notes {
     /// The first of the warnings about a file that became one string, while layers are merged.
     #[serde(skip)]
     pub(crate) whole_file: Option<Box<Problem>>,
+    /// The keys without a value in a config's own layers, while these are merged.
+    #[serde(skip)]
+    pub(crate) empty_keys: Vec<EmptyKey>,
     /// The optional layers whose source is missing.
     pub absent: Vec<String>,
     /// The layers whose document has nothing but white space.

@@ -1,5 +1,6 @@
 //! Reads the documents that a layer has or refers to, and makes patches of them.
 
+pub mod empty_keys;
 mod profiles;
 mod text;
 mod variables;
@@ -83,6 +84,9 @@ impl Reader<'_> {
         self.budget
             .take(&value, place)
             .map_err(|error| invalid(error.to_string()).pointer(&self.pointer(&[])))?;
+        if let Some(problem) = profiles::unfollowed(&value, self.layer, &self.config.spec) {
+            self.warn(problem);
+        }
         let style = self.key_style(text);
         let origin = Origin {
             layer: self.index,

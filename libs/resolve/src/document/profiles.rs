@@ -1,6 +1,10 @@
 //! Chooses documents as Spring Boot does, by `spring.config.activate`.
 
-use crate::{Value, limits::MAX_DEPTH};
+use std::collections::BTreeSet;
+
+use quorate_crds::{DistributedConfigSpec, Layer};
+
+use crate::{Problem, Value, limits::MAX_DEPTH, notes::warning};
 
 /// Returns the documents that apply on Kubernetes with these profiles, without their conditions.
 pub fn active(documents: Vec<Value>, profiles: &[String]) -> Result<Vec<Value>, String> {
@@ -35,6 +39,49 @@ pub fn active(documents: Vec<Value>, profiles: &[String]) -> Result<Vec<Value>, 
     Ok(active)
 }
 
+/// Warns if a document turns on a profile that a layer's `profiles` lack. Spring would merge the
+/// documents of that profile, and Quorate does not.
+pub fn unfollowed(
+    document: &Value,
+    layer: &Layer,
+    spec: &DistributedConfigSpec,
+) -> Option<Problem> {
+    let choosing = || {
+        spec.layers
+            .iter()
+            .filter(|layer| !layer.profiles.is_empty())
+    };
+    let active: BTreeSet<_> = choosing().flat_map(|layer| &layer.profiles).collect();
+    if active.is_empty() {
+        return None;
+    }
+    let groups = (active.iter()).map(|profile| format!("spring.profiles.group.{profile}"));
+    let mut rest = document.clone();
+    let mut properties = groups.chain(["spring.profiles.include".to_owned()]);
+    properties.find_map(|property| {
+        let lists = take(&mut rest, &relaxed(&property));
+        let named = lists.iter().flat_map(|list| list.split(',')).map(str::trim);
+        let lacking: Vec<_> = named
+            .filter(|name| !name.is_empty())
+            .filter(|name| choosing().any(|layer| layer.profiles.iter().all(|own| own != name)))
+            .collect();
+        let names = match layer.secret_ref {
+            _ if lacking.is_empty() => return None,
+            Some(_) => "other profiles".to_owned(),
+            None => format!("{:.120}", lacking.join(", ")),
+        };
+        Some(warning(format!(
+            "{property} is not followed, so the files lack the documents of {names}; list them in \
+             each layer's `profiles`, or let Spring merge the files of `filesFrom`"
+        )))
+    })
+}
+
+/// Returns the spelling by which Spring compares the names of properties.
+fn relaxed(name: &str) -> String {
+    name.to_lowercase().replace(['-', '_'], "")
+}
+
 /// Removes a property, however it is nested and spelt, and returns its values.
 fn take(document: &mut Value, name: &str) -> Vec<String> {
     let (Value::Object(members), mut found) = (document, Vec::new()) else {
@@ -45,12 +92,7 @@ fn take(document: &mut Value, name: &str) -> Vec<String> {
         other => other.to_json().to_string(),
     };
     members.retain(|key, member| {
-        let key = key
-            .split('[')
-            .next()
-            .unwrap_or_default()
-            .to_lowercase()
-            .replace(['-', '_'], "");
+        let key = relaxed(key.split('[').next().unwrap_or_default());
         match (name.strip_prefix(&key), &*member) {
             (Some(""), Value::Object(_) | Value::Null) | (None, _) => return true,
             (Some(""), Value::List(items)) => found.extend(items.iter().map(text)),

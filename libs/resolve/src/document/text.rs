@@ -3,7 +3,7 @@
 use indexmap::IndexMap;
 use quorate_crds::{KeyStyle, LayerFormat};
 
-use super::{Reader, profiles, variables};
+use super::{Reader, empty_keys, profiles, variables};
 use crate::{
     Position, keys,
     notes::warning,
@@ -75,10 +75,12 @@ impl Reader<'_> {
                 }
             )));
         }
-        documents
-            .into_iter()
-            .map(|value| self.patch(value, Some(&text)))
-            .collect()
+        let (empty_keys, mut patches) = (empty_keys::find(&text, &documents), Vec::new());
+        for document in documents {
+            self.note_empty_keys(&empty_keys, &document, &patches);
+            patches.push(self.patch(document, Some(&text))?);
+        }
+        Ok(patches)
     }
 
     /// Chooses between YAML and text for a key such as `password`.

@@ -106,6 +106,7 @@ impl Composer {
                 let node = Node {
                     position,
                     is_literal: style == ScalarStyle::Literal,
+                    is_omitted: is_plain && text.is_empty(),
                     kind: kind.unwrap_or_else(|| Kind::Text(text.into_owned())),
                 };
                 self.weight += weight;
@@ -235,6 +236,7 @@ impl Composer {
         let node = Node {
             position: open.position,
             is_literal: false,
+            is_omitted: false,
             kind,
         };
         self.finish(node, open.anchor, self.weight - open.weight_before);
@@ -267,6 +269,7 @@ impl Composer {
             return self.add(Node {
                 position,
                 is_literal: false,
+                is_omitted: false,
                 kind: Kind::Null,
             });
         }

@@ -5,7 +5,7 @@ mod compose;
 mod node;
 mod scalar;
 
-use granit_parser::{ErrorKind, Parser, ScanError, StrInput};
+use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError, StrInput};
 
 use crate::{
     ParseError, Position, Value,
@@ -49,6 +49,33 @@ pub(crate) fn documents(
     Ok((values.collect::<Result<_, _>>()?, composer.ambiguous))
 }
 
+/// Returns the paths of the first keys that have nothing after their colon, outside of lists.
+pub(crate) fn empty_keys(text: &str, limit: usize) -> Vec<(Vec<String>, Position)> {
+    fn search(node: &Node, path: &mut Vec<String>, found: &mut impl FnMut(&[String], Position)) {
+        let Kind::Map(entries) = &node.kind else {
+            return;
+        };
+        for entry in entries {
+            path.push(entry.key.clone());
+            if entry.node.is_omitted {
+                found(path, entry.position);
+            }
+            search(&entry.node, path, found);
+            path.pop();
+        }
+    }
+    let composer = composed(text, Schema::Core12, false);
+    let mut all = Vec::new();
+    for document in composer.iter().flat_map(|composer| &composer.documents) {
+        search(document, &mut Vec::new(), &mut |path, position| {
+            if all.len() < limit {
+                all.push((path.to_vec(), position));
+            }
+        });
+    }
+    all
+}
+
 /// Returns the first line that is not well-formed. Expands no alias, and reads no value.
 pub(crate) fn malformed_line(text: &str) -> Option<usize> {
     let error = parser(text).find_map(Result::err)?;
@@ -63,7 +90,14 @@ fn composed(text: &str, schema: Schema, is_single: bool) -> Result<Composer, Par
     let mut composer = Composer::new(schema, MAX_DOCUMENT_WEIGHT);
     composer.is_single = is_single;
     for event in parser(text) {
-        let (event, span) = event.map_err(|error| syntax_error(&error))?;
+        let (mut event, span) = event.map_err(|error| syntax_error(&error))?;
+        // The parser reports a value that is left out as `~`, which nobody has written.
+        if let Event::Scalar(value, ScalarStyle::Plain, ..) = &mut event
+            && *value == "~"
+            && (span.start.byte_offset()).is_some_and(|at| text.as_bytes().get(at) != Some(&b'~'))
+        {
+            *value = "".into();
+        }
         composer.handle(event, &span);
         if let Some(error) = composer.errors.pop() {
             return Err(error);

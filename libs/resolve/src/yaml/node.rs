@@ -12,6 +12,8 @@ pub struct Node {
     pub position: Position,
     /// Whether it is a literal block, in which each line is a line of the text around it.
     pub is_literal: bool,
+    /// Whether it is null because nothing is written, as after `key:`. Manifests do not know that.
+    pub is_omitted: bool,
     /// The value.
     pub kind: Kind,
 }

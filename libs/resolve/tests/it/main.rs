@@ -18,6 +18,7 @@ mod files_from;
 mod hostile;
 mod layer_formats;
 mod layer_types;
+mod losses;
 mod properties;
 mod readers;
 mod secret_leaks;
