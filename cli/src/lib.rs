@@ -131,7 +131,7 @@ pub async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) 
         Command::Import(options) => import::run(cluster, printer, options).await,
         Command::Adopt(options) => adopt::run(cluster, printer, options).await,
         Command::Dashboard(args) => commands::dashboard::run(cluster, &options.target, args).await,
-        Command::Check => check::run(cluster, printer).await,
+        Command::Check(options) => check::run(cluster, printer, *options).await,
         Command::Recovery(command) => {
             commands::recovery::run(cluster, printer, &options.target, command).await
         }

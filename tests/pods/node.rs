@@ -6,6 +6,7 @@ mod logs;
 mod migration;
 mod sharing;
 mod startup;
+mod trial_pod;
 mod verdicts;
 mod volumes;
 mod workloads;

@@ -121,7 +121,7 @@ pub enum Command {
     /// Switch a workload from a ConfigMap or Secret to a config; --apply does it.
     Adopt(AdoptArgs),
     /// Check operator, protection, CRDs, rights and clocks: exit code 3 if one fails.
-    Check,
+    Check(CheckArgs),
     /// The commands for a cluster that was restored or rebuilt.
     #[command(flatten)]
     Recovery(RecoveryCommand),
@@ -454,6 +454,19 @@ pub struct RenderArgs {
     /// Include files with values from Secrets. Written files are readable by you alone.
     #[arg(long)]
     pub show_secrets: bool,
+}
+
+/// Arguments of check.
+#[derive(Args, Clone, Copy, Debug)]
+pub struct CheckArgs {
+    /// Also start one pod with a sidecar, which shows whether a node gets the sidecar's image. The
+    /// pod is deleted afterwards.
+    #[arg(long)]
+    pub trial_pod: bool,
+
+    /// How long that pod may take to start.
+    #[arg(long, default_value = "2m", requires = "trial_pod")]
+    pub timeout: Span,
 }
 
 /// Arguments of lint.

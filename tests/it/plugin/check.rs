@@ -56,6 +56,10 @@ async fn check_names_each_fault_of_an_installation() {
             .unwrap();
     }
     plugin(&env, "check").says(0, "sooner with injection.minNodeVersion=1.36");
+    // No kubelet runs here, so the trial pod never starts.
+    plugin(&env, "check --trial-pod --timeout 1s").says(3, "has not started within 1s");
+    assert_eq!(kubectl(&env, "get pods -o name").ok(), "");
+    plugin(&env, "check --timeout 1s").says(1, "--trial-pod");
     let versions = plugin(&env, "version -o json").json();
     assert_eq!(versions["operators"][0]["version"], versions["plugin"]);
     assert_eq!(

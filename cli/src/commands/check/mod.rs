@@ -1,4 +1,5 @@
-//! `check`: whether Quorate can work in a cluster and a namespace. Stores nothing.
+//! `check`: whether Quorate can work in a cluster and a namespace. Only `--trial-pod` stores
+//! anything.
 
 mod admission;
 mod clocks;
@@ -6,6 +7,7 @@ mod crds;
 mod protection;
 pub(super) mod rights;
 mod startup;
+mod trial_pod;
 mod version;
 
 use jiff::Timestamp;
@@ -19,6 +21,7 @@ use crate::{
     exit::{Exit, Result},
     format::{Cell, Style, Tone, age, table},
     installation::{self, Operator, major_minor},
+    options::CheckArgs,
     printer::Printer,
 };
 
@@ -57,6 +60,11 @@ impl Report {
         self.checks.push(Check { name, finding });
     }
 
+    fn has_failed(&self) -> bool {
+        let mut findings = self.checks.iter().map(|check| &check.finding);
+        findings.any(|finding| matches!(finding, Finding::Failed(_)))
+    }
+
     fn text(&self, style: Style) -> String {
         let row = |check: &Check| {
             let (result, tone, message) = match &check.finding {
@@ -76,7 +84,7 @@ impl Report {
 ///
 /// # Errors
 /// Fails when the API server cannot be reached.
-pub async fn run(cluster: &Cluster, printer: Printer) -> Result {
+pub async fn run(cluster: &Cluster, printer: Printer, options: CheckArgs) -> Result {
     let mut report = Report::default();
     report.add("kubernetes", Ok(kubernetes(cluster).await?));
     report.add("crds", crds::check(cluster).await);
@@ -125,12 +133,23 @@ pub async fn run(cluster: &Cluster, printer: Printer) -> Result {
     }
     report.add("your-clock", Ok(clock.finding()));
     report.add("node-clocks", clocks::of_nodes(cluster).await);
+    if options.trial_pod {
+        let skipped = |why: &str| Ok(Finding::Skipped(why.to_owned()));
+        let checked = match &sidecar {
+            _ if report.has_failed() => skipped("another check has failed"),
+            Ok(Some(sidecar)) => {
+                Box::pin(trial_pod::check(cluster, sidecar, options.timeout)).await
+            }
+            _ => skipped("no pod with a sidecar can be created here: see the check injection"),
+        };
+        report.add("trial-pod", checked);
+    }
     printer.print(&report, |style| report.text(style))?;
-    let has_failed = report
-        .checks
-        .iter()
-        .any(|check| matches!(check.finding, Finding::Failed(_)));
-    Ok(if has_failed { Exit::Failed } else { Exit::Ok })
+    Ok(if report.has_failed() {
+        Exit::Failed
+    } else {
+        Exit::Ok
+    })
 }
 
 async fn kubernetes(cluster: &Cluster) -> Checked {
