@@ -73,6 +73,8 @@ pub enum Reason {
     OutputPending,
     /// An output cannot be written or deleted.
     OutputFailed,
+    /// A protected workload has stopped the content of an output.
+    OutputRejected,
     /// Restarts are due or in progress.
     Restarting,
     /// A restarted workload was not available in time.
@@ -149,6 +151,7 @@ impl Reason {
             Self::Delivered => "Delivered",
             Self::OutputPending => "OutputPending",
             Self::OutputFailed => "OutputFailed",
+            Self::OutputRejected => "OutputRejected",
             Self::Restarting => "Restarting",
             Self::RestartFailed => "RestartFailed",
             Self::RestartBlocked => "RestartBlocked",

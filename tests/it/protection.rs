@@ -9,6 +9,7 @@ mod choices;
 mod evidence;
 mod first_copies;
 mod governance;
+mod outputs;
 mod releases;
 mod rights;
 mod sources;
@@ -66,7 +67,7 @@ async fn install() -> Fixture {
     let cluster = Cluster::start_with_controllers().await.unwrap();
     let (chart, port) = (chart().display().to_string(), ports::reserve(1).unwrap()[0]);
     let values = format!(
-        "--set=protection.enabled=true,volumeRefresh.enabled=true,injection.webhook.port={port}"
+        "--set=protection.enabled=true,outputs.enabled=true,volumeRefresh.enabled=true,injection.webhook.port={port}"
     );
     let helm = Helm::new(Some(&cluster.kubeconfig(0))).unwrap();
     helm.run(&[

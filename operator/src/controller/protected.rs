@@ -144,6 +144,8 @@ impl Protected<'_> {
             &inputs,
         ));
         findings.warnings.extend(warnings);
+        let writers = store.output_writers(&key.namespace, self.sources);
+        status::add_output_writers(&mut findings, &workload.reference, writers);
         Ok((desired, findings))
     }
 

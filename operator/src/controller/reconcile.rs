@@ -135,6 +135,7 @@ async fn take_steps(
         let limits = status::restart_limits(config, templates);
         run.findings.warnings.extend(limits);
     }
+    (run.findings.warnings).extend(status::live_outputs(&operator.store.delivery(config)));
     attempt.step("counting pods, and writing events and status");
     // Before the status, so that no moment falls between the two.
     let next_overdue_pod = starting_pods::next_change(&operator.store, config);
@@ -219,6 +220,8 @@ async fn finish(
             conditions = status::with_differing_secrets(conditions, &run.findings);
         }
     }
+    let (delivery, published) = (store.delivery(config), run.snapshot.published());
+    conditions = status::with_rejected_outputs(conditions, config, &delivery, published);
     conditions = status::with_start_command(conditions, config, &run.snapshot);
     let told = Box::pin(account::tell(operator, config, run, &conditions, &inputs)).await;
     if let Some(head) = run

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use self::object::{OutputError, Target};
 use crate::{
     Operator, revisions,
-    store::{Delivery, OUTPUT_INTERVAL, ObservedHead, OutputPass},
+    store::{Delivery, OUTPUT_INTERVAL, ObservedHead, OutputPass, outputs::source_of},
 };
 
 /// How often outputs are checked without an event.
@@ -38,6 +38,7 @@ pub async fn reconcile(
     if config.spec.outputs.is_empty() && known.outputs.is_empty() {
         return None;
     }
+    store.note_output_readers(config);
     if let Some(wait) = wait(&known, config, revision) {
         return Some(wait);
     }
@@ -129,11 +130,12 @@ async fn sync(
     let output = config.spec.outputs.iter().find(|of| describes(status, of));
     let result = match output {
         Some(output) => target.write(output, bundle).await,
-        None => target.delete().await,
+        None => target.delete().await.map(|()| None),
     };
     let mut next = status.clone();
+    let version = result.as_ref().ok().cloned().flatten();
     match &result {
-        Ok(()) => {
+        Ok(_) => {
             (next.revision, next.mapping) = (Some(revision), output.map(Output::mapping));
             // No pod has started with a new output.
             if status.mapping.is_some() && status.mapping != next.mapping {
@@ -151,6 +153,9 @@ async fn sync(
         .map(|error| format!("{:.1024}", error.to_string()));
     let next = Some(next).filter(|next| output.is_some() || next.message.is_some());
     operator.store.amend_delivery(config, |known| {
+        let source = source_of(status);
+        known.output_versions.remove(&source);
+        (known.output_versions).extend(version.map(|version| (source, version)));
         if let Some(index) = known.outputs.iter().position(|known| known == status) {
             known.outputs.splice(index..=index, next);
         }

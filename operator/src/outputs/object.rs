@@ -49,8 +49,12 @@ pub struct Target<'a> {
 }
 
 impl Target<'_> {
-    /// Creates or updates the object.
-    pub async fn write(&self, output: &Output, bundle: &Bundle) -> Result<(), OutputError> {
+    /// Creates or updates the object. Returns its resourceVersion.
+    pub async fn write(
+        &self,
+        output: &Output,
+        bundle: &Bundle,
+    ) -> Result<Option<String>, OutputError> {
         let content = content(output, keys(&self.config.spec, output, bundle)?);
         let mut current = self.get().await?;
         if current.as_ref().is_some_and(|object| !self.is_own(object)) {
@@ -80,15 +84,15 @@ impl Target<'_> {
                 other => drop(other?),
             }
         }
-        match current {
-            Some(current) if current == next => return Ok(()),
+        let written = match current {
+            Some(current) if current == next => current,
             Some(_) => {
                 self.call("update", api.replace(self.name, &params, &next))
                     .await?
             }
             None => self.call("create", api.create(&params, &next)).await?,
         };
-        Ok(())
+        Ok(written.resource_version())
     }
 
     /// Deletes the object, if it is an output of the config.

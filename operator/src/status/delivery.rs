@@ -5,6 +5,7 @@ use std::{cmp::Reverse, collections::BTreeSet};
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, PinStatus, RestartState, names};
 
+use super::outputs::Verdict;
 use crate::{
     Reason,
     decide::delivery::pin::{MAX_WORKLOADS, workloads},
@@ -37,9 +38,15 @@ impl DeliveryInputs {
         config: &DistributedConfig,
         revision: i64,
     ) -> [Option<(Reason, String)>; 2] {
+        // The restarts of the config itself come first, unless they are done.
+        let of_readers = Verdict::of(config, &self.delivery, revision).map(|of| of.condition());
+        let all = self
+            .of_restarts(config, revision)
+            .into_iter()
+            .chain(of_readers);
         [
             self.of_outputs(config, revision),
-            self.of_restarts(config, revision),
+            all.min_by_key(|(reason, _)| *reason == Reason::Delivered),
         ]
     }
 

@@ -43,6 +43,8 @@ pub struct Findings {
     pub upkeep: Option<RolloutState>,
     /// The last write of each of its sources.
     pub writes: BTreeMap<Source, LastWrite>,
+    /// For each of its sources that is an output, what a person must correct in its place.
+    pub origins: BTreeMap<String, String>,
     /// The pod template that was judged.
     pub template: Option<TemplateId>,
     /// The sources whose changes are not published.

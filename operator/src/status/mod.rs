@@ -13,6 +13,7 @@ mod grounds;
 mod health;
 mod independence;
 mod notices;
+mod outputs;
 mod pods;
 mod protection;
 mod restart_limits;
@@ -51,6 +52,7 @@ pub use gates::gate_status;
 pub use health::with_health;
 pub use independence::{Independence, ValueState};
 pub use notices::Notice;
+pub use outputs::{add_output_writers, live_outputs, with_rejected_outputs};
 pub use protection::{
     on_workload, reference, refusal_event, with_leftovers, with_restart, workload_event,
     workload_verdict,

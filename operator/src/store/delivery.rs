@@ -1,11 +1,16 @@
 //! Holds how far the published revision has reached outputs and workloads. The status is its
 //! durable copy.
 
-use std::{collections::BTreeMap, sync::OnceLock, time::Duration};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use jiff::Timestamp;
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, OutputStatus, RestartState, RestartStatus, names};
+use quorate_resolve::workload::Source;
 use tokio::time::Instant;
 
 use super::{Inner, Store, Template};
@@ -21,6 +26,10 @@ pub struct Delivery {
     config_uid: Option<String>,
     /// The outputs of the spec, and former ones that may still exist.
     pub outputs: Vec<OutputStatus>,
+    /// The resourceVersion that each had when this operator last wrote or checked it.
+    pub output_versions: BTreeMap<Source, String>,
+    /// The configs of the protected workloads that read them, as of the last run.
+    pub output_readers: Vec<Arc<DistributedConfig>>,
     /// The last pass over them.
     pub pass: Option<OutputPass>,
     /// The generation and the revision of the last complete pass.

@@ -23,6 +23,7 @@ mod holds;
 mod inputs;
 mod inspections;
 mod milestone;
+pub mod outputs;
 pub mod peers;
 pub mod plain_pods;
 pub mod pod_watch;

@@ -227,6 +227,16 @@ impl Protections {
         self.inner.lock().configs_of(namespace, workload)
     }
 
+    /// The configs of a namespace that name a workload.
+    #[must_use]
+    pub fn configs_in(&self, namespace: &str) -> Vec<Key> {
+        let inner = self.inner.lock();
+        inner
+            .within(namespace)
+            .map(|(key, _)| key.clone())
+            .collect()
+    }
+
     /// The configs of the workloads whose sidecars read this config.
     #[must_use]
     pub fn readers_of(&self, config: &Key) -> Vec<Key> {

@@ -85,6 +85,7 @@ impl Store {
         new: Option<&DistributedConfig>,
     ) {
         let old = inner.config(key).cloned();
+        self.tell_across_outputs(inner, key, [old.as_deref(), new]);
         let [before, after] = [old.as_deref(), new].map(|version| {
             version
                 .into_iter()

@@ -10,8 +10,9 @@ use quorate_crds::{
 };
 use quorate_resolve::difference::ChangedKeys;
 
-use super::{Facts, edit, readers::witness};
+use super::{Facts, edit, outputs, readers::witness};
 use crate::{
+    Reason,
     decide::facts::RolloutInputs,
     status::account::{
         About, Reading,
@@ -84,8 +85,8 @@ impl<'a> Changes<'a> {
     /// password would get the blame for the edit before it.
     fn base_of_unproven_change(&self) -> Option<i64> {
         let (facts, last) = (self.facts, self.all.first()?);
-        let is_unproven =
-            last.outcome == Outcome::Failed || last.outcome == Outcome::Trying && facts.is_baking();
+        let is_unproven = last.outcome == Outcome::Failed
+            || last.outcome == Outcome::Trying && (facts.is_baking() || outputs::are_tried(facts));
         let base = last.from.as_ref()?.revision?;
         let is_return = Some(&facts.snapshot.log.get(&base)?.hash) == facts.written.hash();
         (is_unproven && !is_return && facts.is_published()).then_some(base)
@@ -244,11 +245,13 @@ fn of_published(
 ) -> Outcome {
     match (reading.map(|reading| reading.state), change.outcome) {
         (Some(State::Failing), _) => Outcome::Failed,
+        (Some(_), _) if facts.conditions.reason == Reason::OutputRejected => Outcome::Failed,
         _ if change.from.is_none() && change.outcome != Outcome::Failed => change.outcome,
         _ if facts.is_baking() => Outcome::Trying,
         (_, settled @ (Outcome::Passed | Outcome::Promoted))
         | (None, settled @ Outcome::Failed) => settled,
         _ if facts.inputs.control.force_promote == Some(head.revision) => Outcome::Promoted,
+        (Some(State::Stable), _) if outputs::have_passed(facts) => Outcome::Passed,
         (_, Outcome::Untried) => Outcome::Untried,
         (Some(State::Waiting | State::Trying), _) => Outcome::Trying,
         _ if facts.was_tried(head) => Outcome::Passed,

@@ -6,6 +6,7 @@
 
 mod changes;
 mod edit;
+mod outputs;
 mod readers;
 mod secrets;
 mod state;
@@ -111,6 +112,7 @@ impl Facts<'_> {
         let readers = Readers::of(self);
         let troubles = self.head().map(|head| Troubles::of(head, self.inputs));
         let reading = state::read(self, &readers, troubles.as_ref(), pin.as_deref());
+        let reading = outputs::explain(self, reading);
         let (change, history) = changes.settle(&reading, pin.as_deref());
         let subject = change.as_ref();
         let builder = Builder {
@@ -129,7 +131,8 @@ impl Facts<'_> {
                 .map(|advice| advice.next_step(&Terms::of(self.config, subject))),
         };
         builder.finish(Account {
-            serving: readers.serving(&reading),
+            serving: outputs::serving(self, readers.len())
+                .unwrap_or_else(|| readers.serving(&reading)),
             next,
             judged: (self.judged(subject)).filter(|_| reading.state == State::Stable),
             progress: self.progress(),

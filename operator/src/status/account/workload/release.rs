@@ -117,6 +117,11 @@ fn sources_to_correct(
     if reading.about == About::Rejected && names.iter().any(is_lacking) {
         names.retain(is_lacking);
     }
+    let origins = &facts.findings.origins;
+    let mut names: Vec<_> = (names.into_iter())
+        .map(|name| origins.get(name).map_or(name, String::as_str))
+        .collect();
+    names.dedup();
     name_list(names.into_iter())
 }
 
