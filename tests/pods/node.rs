@@ -7,6 +7,7 @@ mod migration;
 mod releases;
 mod sharing;
 mod startup;
+mod trial_pod;
 mod verdicts;
 mod volumes;
 mod workloads;
