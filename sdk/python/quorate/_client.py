@@ -11,6 +11,7 @@ from ._counter import Counter
 from ._errors import Lost, Stopped
 from ._http import Sidecar, log
 from ._lock import DEFAULT_TTL, Claim, Lock
+from ._nesting import acquire
 from ._queue import Queue
 
 
@@ -41,9 +42,10 @@ class Client:
         interrupts the main thread. Other threads must use `check`, `sleep` or `on_lost`.
         The lock stays taken for `min_hold` seconds after its grant, even if the block ends sooner.
         With `cluster_quorum`, it is the lock of all clusters of that ClusterQuorum.
+        Without a `wait`, it raises `Busy` if an enclosing block makes the wait endless.
         """
         claim = Claim(self._sidecar, name, ttl, wait, shared, permits, min_hold, cluster_quorum)
-        return Block(lambda: claim.acquire(Event()), interrupt)
+        return Block(lambda: acquire(claim, Event()), interrupt)
 
     def lead(
         self,
@@ -62,7 +64,7 @@ class Client:
         require_plain(work)
         claim = Claim(self._sidecar, name, ttl, cluster_quorum=cluster_quorum, is_campaign=True)
         while True:
-            block = Block(lambda: claim.acquire(stop or Event()), interrupt)
+            block = Block(lambda: acquire(claim, stop or Event()), interrupt)
             try:
                 with block as lock:
                     call_plain(work, lock)

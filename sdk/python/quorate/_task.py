@@ -7,6 +7,8 @@ from threading import Event, Thread
 from typing import Generic, TypeVar
 
 from ._grant import Grant
+from ._lock import Claim, Lock
+from ._nesting import Nested
 from ._tie import Tie
 
 T = TypeVar("T")
@@ -102,3 +104,16 @@ class TaskBlock(Generic[G]):
         """Runs `work` as the block."""
         async with self as grant:
             await work(grant)
+
+
+class LockBlock(TaskBlock[Lock]):
+    """An `async with` block under a lock, which does not wait for the blocks around it."""
+
+    def __init__(self, claim: Claim) -> None:
+        super().__init__(claim.acquire)
+        self._claim = claim
+
+    async def __aenter__(self) -> Lock:
+        nested = Nested(self._claim, blocks_thread=False)
+        self._acquire = nested.acquire
+        return nested.enter(await super().__aenter__())

@@ -13,7 +13,7 @@ from ._config import Config, Subscriber, read, read_next
 from ._errors import Lost
 from ._http import Sidecar, log
 from ._lock import DEFAULT_TTL, Claim, Lock
-from ._task import TaskBlock, in_pool, in_thread
+from ._task import LockBlock, TaskBlock, in_pool, in_thread
 
 __all__ = ["Client", "Counter", "Queue"]
 T = TypeVar("T")
@@ -92,9 +92,10 @@ class Client:
         Raises `Busy` after `wait`. A loss cancels the block, which then raises `Lost`.
         The lock stays taken for `min_hold` seconds after its grant, even if the block ends sooner.
         With `cluster_quorum`, it is the lock of all clusters of that ClusterQuorum.
+        Without a `wait`, it raises `Busy` if an enclosing block makes the wait endless.
         """
         claim = Claim(self._sidecar, name, ttl, wait, shared, permits, min_hold, cluster_quorum)
-        return TaskBlock(claim.acquire)
+        return LockBlock(claim)
 
     async def lead(
         self,
@@ -107,7 +108,7 @@ class Client:
         """Runs `work` whenever this process is the leader, until it ends as the leader."""
         claim = Claim(self._sidecar, name, ttl, cluster_quorum=cluster_quorum, is_campaign=True)
         while True:
-            block = TaskBlock(claim.acquire)
+            block = LockBlock(claim)
             try:
                 return await block.run(work)
             except Lost as loss:
