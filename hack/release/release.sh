@@ -26,8 +26,8 @@ digest() { # FOLDER NAME
 
 check() {
   local found
-  found=$(sed -nE 's/^(version =|version:|appVersion:) "?([^"]*)"?$/\2/p' \
-    "$root/Cargo.toml" "$root/charts/quorate/Chart.yaml" "$root/sdk/python/pyproject.toml" | sort -u | xargs)
+  found=$(sed -nE 's/^(version =|version:|appVersion:) "?([^"]*)"?$/\2/p; s|^  <version>(.*)</version>$|\1|p' \
+    "$root/Cargo.toml" "$root/charts/quorate/Chart.yaml" "$root"/sdk/{python/pyproject.toml,java/pom.xml} | sort -u | xargs)
   [ "$found" = "$1" ] || {
     echo "The release is $1, but crates, chart and clients have $found: run hack/release/version.py $1" >&2
     exit 1

@@ -15,6 +15,7 @@ ROOT = Path(__file__).resolve().parents[2]
 # The files, as git selects them, and what precedes the version in a line of them.
 PLACES = (
     (("*Cargo.toml", "sdk/python/pyproject.toml"), r'^(?:quorate-.*)?version = "'),
+    (("sdk/java/pom.xml", "docs/coordination/java.md"), r"quorate-client</artifactId>\s*<version>"),
     (("Cargo.lock",), r'^name = "quorate-.*"\nversion = "'),
     (("charts/quorate/Chart.yaml",), r"^(?:version|appVersion): "),
     (("*Containerfile",), r"VERSION="),

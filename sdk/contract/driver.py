@@ -9,6 +9,7 @@ import sys
 import threading
 import time
 from contextlib import suppress
+from typing import Any
 
 import quorate
 
@@ -72,8 +73,33 @@ def increment() -> None:
                 say("set", value, lock.token)
 
 
+def options(mode: str) -> dict[str, Any]:
+    return {"ttl": 10, "shared": mode == "shared", "permits": 2 if mode == "permits" else None}
+
+
+def await_writer() -> None:
+    """The test raises the counter when a writer waits for the lock."""
+    say("began")
+    while not client.counter(NAME).get():
+        time.sleep(0.2)
+
+
+def nest(modes: list[str]) -> None:
+    """Takes the lock in each mode, within the block of the mode before."""
+    if not modes:
+        say("result", "nested")
+    elif modes[0] == "writer":
+        await_writer()
+        nest(modes[1:])
+    else:
+        with client.lock(NAME, **options(modes[0])):
+            nest(modes[1:])
+
+
 def perform() -> None:
     match TASK:
+        case "nest":
+            nest(VALUE.split(","))
         case "lead":
             client.lead(NAME, toil, stop=stop, interrupt=VALUE != "heedless")
         case "hold":
@@ -134,10 +160,23 @@ async def handle_async(message: quorate.Message) -> None:
     handle(message)
 
 
+async def nest_async(modes: list[str]) -> None:
+    if not modes:
+        say("result", "nested")
+    elif modes[0] == "writer":
+        await_writer()
+        await nest_async(modes[1:])
+    else:
+        async with aio.lock(NAME, **options(modes[0])):
+            await nest_async(modes[1:])
+
+
 async def perform_async() -> None:
     if task := asyncio.current_task():
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
     match TASK:
+        case "nest":
+            await nest_async(VALUE.split(","))
         case "lead":
             await aio.lead(NAME, toil_async)
         case "hold":

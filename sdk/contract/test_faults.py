@@ -18,7 +18,7 @@ KINDS = (*(f"{what}-{model}" for what in ("lock", "queue") for model in MODELS),
 
 
 def name_of(kind: str, fault: str) -> str:
-    return f"{kind}-{fault}".lower().replace(".", "-")
+    return f"{kind}-{fault}".lower().replace(".", "-example-")
 
 
 @dataclass
@@ -76,6 +76,7 @@ class Faults(Case):
         losing = [contested(sidecars[fault], kind, fault) for fault in sidecars for kind in KINDS]
         control = contested(sidecars["stopped"], "lock-main", "control", "lead", "heedless")
         suspended = contested(healthy, "lock-go", "suspended", "hold")
+        paused = contested(healthy, "lock-java", "suspended", "hold")
         parent = contested(healthy, "lock-main", "killed-parent", "hold", "forking")
         lasting = [self.hold(healthy, kind, "none") for kind in KINDS]
         # Python keeps its lock while none of its threads can run.
@@ -95,7 +96,10 @@ class Faults(Case):
         sidecars["killed"].kill()
         parent.program.process.kill()
         losing.append(parent)
-        for program in (sidecars["stopped"], *(one.program for one in (suspended, *frozen))):
+        for program in (
+            sidecars["stopped"],
+            *(one.program for one in (suspended, paused, *frozen)),
+        ):
             program.process.send_signal(signal.SIGSTOP)
         refusals = pool.map(lambda holder: holder.succeed(other, 17), lasting)
         pool.shutdown()
@@ -113,9 +117,10 @@ class Faults(Case):
                 self.assertIsNone(refusal, holder)
                 self.assertIsNone(holder.program.process.poll(), holder)
         self.assertTrue(parent.program.said("stopped"), parent)
-        for holder in (suspended, *frozen):
+        for holder in (suspended, paused, *frozen):
             holder.program.process.send_signal(signal.SIGCONT)
         self.assertEqual(suspended.program.expect("error"), ["gone"])
+        self.assertEqual(paused.program.expect("error"), ["gone"])
         self.assertRegex(healthy.log.read_text(), f"WARN.*without a renewal.*{suspended.name}")
         for program in (stalled, *(holder.program for holder in frozen)):
             program.expect(WORK, len(program.said(WORK)) + 3)

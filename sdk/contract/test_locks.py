@@ -1,9 +1,46 @@
 """Locks with any name, with a minimum hold time, and across a restart of the sidecar."""
 
-from world import FOLDER, MODELS, Case, needs_cluster
+from concurrent.futures import ThreadPoolExecutor
+
+from world import DEADLINE, FOLDER, MODELS, Case, apply, needs_cluster
+
+# Go's work gets no thread of its own, so the client cannot tell who waits.
+NESTING = ("main", "asyncio", "java")
 
 
 class Locks(Case):
+    def test_no_block_waits_for_the_one_around_it(self) -> None:
+        url = self.sidecar().url
+        for modes, outcome in {
+            "exclusive,exclusive": "lock-busy",
+            "exclusive,shared": "lock-busy",
+            "shared,exclusive": "lock-busy",
+            "shared,permits": "lock-busy",
+            "permits,permits,permits": "lock-busy",
+            "permits,permits": "nested",
+            "shared,shared": "nested",
+        }.items():
+            for program in [
+                self.drive(url, one, "nest", f"{one}:{modes}", modes) for one in NESTING
+            ]:
+                self.assertEqual(program.expect("result|error"), [outcome], program)
+
+    def test_no_reader_waits_for_a_writer_that_waits_for_it(self) -> None:
+        pod, names = self.sidecar(), [f"reader-{model}" for model in NESTING]
+        apply("Counter", *names)
+        programs, pool = [], ThreadPoolExecutor(len(NESTING))
+        self.addCleanup(pool.shutdown)
+        for model, name in zip(NESTING, names, strict=True):
+            reader = self.drive(pod.url, model, "nest", name, "shared,writer,shared")
+            reader.expect("began")
+            programs.append((reader, pool.submit(pod.call, "POST", f"locks/{name}", wait=DEADLINE)))
+            pod.expect_claims(name, 1, 1)
+            pod.call("POST", f"counters/{name}/add", by=1)
+        for reader, writer in programs:
+            self.assertEqual(reader.expect("result|error"), ["lock-busy"], reader)
+            reader.expect(".*would wait for itself")
+            self.assertIn("lease", writer.result())
+
     def test_a_job_runs_once_under_any_name(self) -> None:
         url = self.sidecar().url
         for first in MODELS:

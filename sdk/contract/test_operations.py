@@ -1,6 +1,7 @@
 """What every client does with a real sidecar, in every process model."""
 
 import re
+import subprocess
 import sys
 import time
 from datetime import datetime
@@ -30,15 +31,15 @@ class Operations(Case):
         programs = [self.drive(self.sidecar().url, one, "contend", "contended") for one in MODELS]
         lines = [line for program in programs for line in program.expect("set", 6)]
         values, tokens = zip(*sorted(tuple(map(int, line.split())) for line in lines), strict=True)
-        self.assertEqual(values, tuple(range(24)))
+        self.assertEqual(values, tuple(range(6 * len(MODELS))))
         self.assertEqual(list(tokens), sorted(set(tokens)))
 
     def test_modes_admit_their_number_of_holders(self) -> None:
-        for mode, holders in ("exclusive", 1), ("permits", 2), ("shared", 4):
+        for mode, holders in ("exclusive", 1), ("permits", 2), ("shared", len(MODELS)):
             programs = self.drive_all(self.url, "hold", mode, mode)
             results = [program.expect("began|error")[0] for program in programs]
             self.assertEqual(sum(result.isdigit() for result in results), holders, programs)
-            self.assertEqual(results.count("lock-busy"), 4 - holders, programs)
+            self.assertEqual(results.count("lock-busy"), len(MODELS) - holders, programs)
 
     @needs_cluster
     def test_a_revoked_lock_ends_its_work(self) -> None:
@@ -58,14 +59,14 @@ class Operations(Case):
         for program in holders:
             program.expect("began")
         waiters = self.drive_all(self.url, "lead", "shutdown")
-        self.pod.expect_claims("shutdown", 4, 4)
-        for programs, left in (waiters, 4), (holders, 0):
+        self.pod.expect_claims("shutdown", len(MODELS), len(MODELS))
+        for programs, left in (waiters, len(MODELS)), (holders, 0):
             for program in programs:
                 program.process.terminate()
                 self.assertEqual(program.wait(), 0, program)
             self.pod.expect_claims("shutdown", left, 0)
         self.assertNotIn("a lock is lost", self.pod.log.read_text())
-        until(lambda: self.states("shutdown") == ["Ready"] * 4, "released messages")
+        until(lambda: self.states("shutdown") == ["Ready"] * len(MODELS), "released messages")
         self.assertEqual(self.delays("shutdown"), {})
         again = self.pod.call("POST", "queues/shutdown/receive", wait=DEADLINE)["messages"]
         self.assertEqual(again[0]["attempts"], 1)
@@ -165,12 +166,14 @@ class Operations(Case):
         python, go = (re.findall(f"```{tag}\n(.*?)```", page, re.S)[0] for tag in ("python", "go"))
         self.assertLessEqual(python.count("\n"), 10)
         self.assertLessEqual(go.partition("func main")[2].count("\n"), 10)
-        folder, module = FOLDER / "leader", "github.com/quorate/quorate/sdk/go"
+        folder = FOLDER / "leader"
         folder.mkdir()
         (folder / "main.go").write_text(go)
-        (folder / "go.mod").write_text(
-            f'module leader\ngo 1.22\nrequire {module} v0.0.0\nreplace {module} => "{ROOT}/sdk/go"'
-        )
+        (folder / "go.mod").write_text("module leader\ngo 1.22\n")
+        # The page's commands must work from a clone, without a download.
+        (FOLDER / "quorate").symlink_to(ROOT)
+        install = "".join(re.findall(r"(?m)^    (go .*\n)", page))
+        subprocess.run(["env", "GOPROXY=off", "sh", "-ec", install], cwd=folder, check=True)
         program = go_build(folder)
         first = self.start(self.url, sys.executable, "-Bc", python)
         term = int(first.expect("leading in term")[0])

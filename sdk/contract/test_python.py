@@ -1,6 +1,7 @@
 """What only Python has: forks, interrupts and coroutines."""
 
 import asyncio
+import contextvars
 import os
 import re
 import subprocess
@@ -147,6 +148,19 @@ class Python(Case):
             self.client.lock("a", wait=0.01),
         ):
             self.fail("locks are not reentrant")
+
+    def test_a_pool_thread_waits_for_the_block_of_another_request(self) -> None:
+        # This is how FastAPI runs a dependency that yields.
+        first, second = self.client.lock("pooled"), self.client.lock("pooled")
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(contextvars.copy_context().run, first.__enter__).result()
+            waiting = pool.submit(contextvars.copy_context().run, second.__enter__)
+            try:
+                self.pod.expect_claims("pooled", 1, 1)
+            finally:
+                first.__exit__(None, None, None)
+            self.assertTrue(waiting.result().held)
+            second.__exit__(None, None, None)
 
     def test_waiting_tasks_block_nothing_and_withdraw(self) -> None:
         async def scenario() -> None:

@@ -42,7 +42,7 @@ class Player(BaseHTTPRequestHandler):
 
 class Races(Case):
     def play(self, answers: list[Any], *task: str) -> Iterator[tuple[Program, list[Any]]]:
-        for model in ("main", "asyncio", "go"):
+        for model in ("main", "asyncio", "go", "java"):
             server = HTTPServer(("127.0.0.1", 0), Player)
             server.answers, server.requests = iter(answers), []
             threading.Thread(target=server.serve_forever, args=[0.02], daemon=True).start()

@@ -20,7 +20,7 @@ class Services(Case):
         def problem() -> str:
             return self.pod.call("GET", "configs/web").get("problem", "")
 
-        for model in ("main", "asyncio", "go"):
+        for model in ("main", "asyncio", "go", "java"):
             program, good = self.drive(self.url, model, "follow", "web"), publish()
             program.expect(f"config {good}")
             until(lambda: not problem(), "the good revision")
@@ -101,11 +101,13 @@ class Services(Case):
         self.assertEqual([worker.process.poll() for worker in workers], [None] * len(MODELS))
 
     def test_a_panic_fails_only_its_own_message(self) -> None:
-        apply("Queue", "panic", visibilityTimeout="1h", maxAttempts=1)
-        for payload in "poison", "innocent":
-            self.pod.call("POST", "queues/panic/messages", payload=payload)
-        self.drive(self.url, "go", "consume", "panic").expect(f"message 1 {b'innocent'.hex()}")
-        self.assertEqual(self.dead_letters("panic"), ["poison"])
+        for model in "go", "java":
+            queue = f"panic-{model}"
+            apply("Queue", queue, visibilityTimeout="1h", maxAttempts=1)
+            for payload in "poison", "innocent":
+                self.pod.call("POST", f"queues/{queue}/messages", payload=payload)
+            self.drive(self.url, model, "consume", queue).expect(f"message 1 {b'innocent'.hex()}")
+            self.assertEqual(self.dead_letters(queue), ["poison"])
 
     def test_locks_and_counters_of_a_cluster_quorum(self) -> None:
         if "KUBECTL" in os.environ:
@@ -115,7 +117,7 @@ class Services(Case):
             kubectl("create", "--validate=false", "-f", "-", text=json.dumps(quorum))
         apply("Counter", "global", clusterQuorumRef={"name": "world"})
         sums = [one.expect("result|error")[0] for one in self.drive_all(self.url, "add", "global")]
-        self.assertCountEqual(sums, "1234")
+        self.assertCountEqual(sums, [str(count + 1) for count in range(len(MODELS))])
         self.assertIn("lease", self.pod.call("POST", "locks/global:1", ttl=600))
         programs = self.drive_all(self.url, "hold", "global:1", "world")
         results = [program.expect("began|error")[0] for program in programs]

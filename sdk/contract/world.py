@@ -26,8 +26,8 @@ atexit.register(shutil.rmtree, FOLDER)
 NAMESPACE = f"contract-{os.getpid()}"
 DEADLINE = 60
 LONGEST_WAIT = 300
-# Python's main thread (which forks in order to contend), another thread, a task, and goroutines.
-MODELS = ("main", "thread", "asyncio", "go")
+# Python's main thread (which forks in order to contend), another thread, a task, Go and Java.
+MODELS = ("main", "thread", "asyncio", "go", "java")
 NUMBERS = itertools.count()
 # Without a cluster, one process of `kubectl quorate dev` stands for all sidecars.
 IN_MEMORY = "SIDECAR" not in os.environ
@@ -87,7 +87,23 @@ def go_build(folder: Path) -> Path:
     return program
 
 
+@cache
+def java_build() -> str:
+    return subprocess.check_output(ROOT / "sdk/contract/java.sh", text=True).strip()
+
+
+def java(main: str | Path, *, shedlock: bool = False) -> list[str | Path]:
+    """Returns the command that runs a class or a source file with the client for Java."""
+    folders = ["", "*", "shedlock/*"] if shedlock else ["", "*"]
+    path = ":".join(f"{java_build()}/{folder}" for folder in folders)
+    # Many short programs share few processors. The locale decides how arguments are decoded.
+    options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xmx128m"]
+    return ["env", "LC_ALL=C.UTF-8", "java", *options, "-cp", path, main]
+
+
 def driver(model: str) -> list[str | Path]:
+    if model == "java":
+        return java("Driver")
     if model == "go":
         return [go_build(ROOT / "sdk/go/internal/driver")]
     return [sys.executable, "-SB", ROOT / "sdk/contract/driver.py", model]

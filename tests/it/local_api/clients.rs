@@ -30,6 +30,7 @@ async fn clients_and_examples_keep_their_contract() {
     let packages = tools::built("sdk/contract/build.sh", &[]).unwrap();
     let mut command = contract(&[
         "faults",
+        "java",
         "locks",
         "operations",
         "python",
@@ -53,7 +54,7 @@ async fn clients_and_examples_keep_their_contract() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_contract_holds_without_a_cluster() {
-    let mut command = contract(&["dev", "locks", "operations", "python", "services"]);
+    let mut command = contract(&["dev", "java", "locks", "operations", "python", "services"]);
     command
         .env("PYTHONPATH", root().join("sdk/python"))
         .env("PLUGIN", programs::path_of("kubectl-quorate").unwrap())
