@@ -1,4 +1,4 @@
-"""Lints the Python, shell, Go and JavaScript files of the repository in the working directory.
+"""Lints the Python, shell, Go, Java and JavaScript files in the working directory.
 
 The files in exempt.txt are left out. `make lint-scripts` runs this with its tools.
 """
@@ -62,6 +62,11 @@ def go(files: list[Path]) -> Iterator[str]:
             yield from complaints("env", "CGO_ENABLED=0", "go", "vet", target, folder=folder)
 
 
+def java(files: list[Path]) -> Iterator[str]:
+    """Runs Checkstyle."""
+    yield from complaints(HERE / "checkstyle.sh", *files)
+
+
 def javascript(files: list[Path]) -> Iterator[str]:
     """Runs ESLint."""
     yield from complaints(HERE / "eslint.sh", *files)
@@ -76,7 +81,7 @@ def linter_of(file: Path) -> Linter | None:
         return python if re.match(rb"#!.*python", first) else None
     if file.suffix in (".js", ".mjs", ".cjs"):
         return javascript
-    return {".py": python, ".sh": shell, ".go": go}.get(file.suffix)
+    return {".py": python, ".sh": shell, ".go": go, ".java": java}.get(file.suffix)
 
 
 def problems() -> Iterator[str]:

@@ -11,6 +11,7 @@ PLANTED = {
     "untyped.py": ("def f(x):\n    return x\n", "no-untyped-def"),
     "unquoted": ("#!/bin/sh\nls $1\n", "SC2086"),
     "same.go": ("package same\n\nfunc F(x int) { x = x }\n", "self-assignment"),
+    "Star.java": ("import java.util.*;\n\nclass Star {}\n", "AvoidStarImport"),
     "unknown.js": ("missing();\n", "no-undef"),
 }
 

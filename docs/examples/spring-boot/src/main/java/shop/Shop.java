@@ -20,6 +20,7 @@ public class Shop {
     return settings.getDiscount() + "% off\n";
   }
 
+  /** Starts the application. */
   public static void main(String[] arguments) {
     SpringApplication.run(Shop.class, arguments);
   }
