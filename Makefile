@@ -48,7 +48,7 @@ GO_CLIENTS := (for script in tests/interop/{kube-state-metrics,elect}/build.sh; 
 HELM_PROGRAM := hack/helm.sh >/dev/null
 # For a few tests, which would run these scripts themselves, and slow down others. Without what they
 # make, these tests fail or are skipped.
-FOR_FEW := for script in tests/{interop/{readers,openapi,watchers,watchers/chokidar},dashboard}/build.sh sdk/contract/build.sh hack/{faketime,helm3}.sh \
+FOR_FEW := for script in tests/{interop/{readers,openapi,watchers,watchers/chokidar},dashboard}/build.sh sdk/contract/{build,java}.sh hack/{faketime,helm3}.sh \
   "hack/debian.sh prometheus promtool docker-registry skopeo lua5.1 uwsgi_python3" \
   "tests/cluster/node.sh check"; do $$script >/dev/null; done; true
 TOGETHER := hack/together.sh
@@ -296,7 +296,7 @@ cluster: ## builds the control plane
 	@tests/cluster/build.sh control-plane
 
 .PHONY: lint-scripts
-lint-scripts: ## lints Python, shell, Go and JavaScript, and checks the types of Python
+lint-scripts: ## lints Python, shell, Go, Java and JavaScript, and checks the types of Python
 	@hack/python.sh hack/lint/lint.py
 
 lint: lint-scripts ## checks formatting, the width of texts, clippy, and the other languages
