@@ -29,15 +29,23 @@ class Java(Case):
 
     def test_a_hung_job_loses_its_lock_after_the_most_time(self) -> None:
         began = time.monotonic()
-        extended = self.job("job-extended", "12S", "0S", "extended")
+        extended = self.job("job-extended", "24S", "0S", "extended")
         extended.expect("began")
-        hung = self.job("job-hung", "12S", "0S", "endless")
+        hung = self.job("job-hung", "24S", "0S", "endless")
         hung.expect("began")
         self.assertTrue(self.is_free("job-hung", DEADLINE), hung)
-        self.assertGreaterEqual(time.monotonic() - began, 12)
+        self.assertGreaterEqual(time.monotonic() - began, 24)
         hung.expect(".*longer than lockAtMostFor")
         hung.expect("work", len(hung.said("work")) + 3)
         self.assertFalse(self.is_free("job-extended"), extended)
+
+    def test_a_vanished_pod_loses_its_lock_within_the_most_time(self) -> None:
+        # The operator removes a silent holder after twice its TTL.
+        jobs = {most: self.job(f"job-{most}", f"{most}S", "0S", "endless") for most in (30, 600)}
+        for most, job in jobs.items():
+            job.expect("began")
+            (holder,) = self.pod.call("GET", f"locks/job-{most}")["holders"]
+            self.assertLess(2 * holder["ttl"], most)
 
     def test_an_extension_has_its_own_least_time(self) -> None:
         job = self.job("job-longer", "1H", "0S", "extended-short")

@@ -21,6 +21,7 @@ import net.javacrumbs.shedlock.core.SimpleLock;
  */
 public final class QuorateLockProvider implements ExtensibleLockProvider {
   // In seconds.
+  private static final long SHORTEST_TTL = 5;
   private static final long USUAL_TTL = 15;
   private static final long LONGEST_TTL = 3600;
 
@@ -44,13 +45,13 @@ public final class QuorateLockProvider implements ExtensibleLockProvider {
   }
 
   /**
-   * A long TTL carries a job through an outage. But the lock of a vanished node can last twice the
-   * TTL, which should still be less than {@code lockAtMostFor}.
+   * A long TTL carries a job through an outage. But the lock of a vanished pod lasts for twice the
+   * TTL, and that time should end before {@code lockAtMostFor} does.
    */
   private static Duration ttl(LockConfiguration times) {
-    long atMost = Math.max(times.getLockAtMostFor().toSeconds(), 1);
-    long shortest = Math.min(atMost, USUAL_TTL);
-    return Duration.ofSeconds(Math.min(Math.max(atMost / 3, shortest), LONGEST_TTL));
+    long atMost = times.getLockAtMostFor().toSeconds();
+    long ttl = Math.max(atMost / 10, Math.min(atMost / 3, USUAL_TTL));
+    return Duration.ofSeconds(Math.min(Math.max(ttl, SHORTEST_TTL), LONGEST_TTL));
   }
 
   private static double secondsUntil(Instant time) {
