@@ -9,5 +9,4 @@ mod node_service;
 mod quick_start;
 mod readme;
 mod site;
-mod spring_boot;
 mod whole_cluster;

@@ -74,6 +74,8 @@ fn guides(pages: &Path) -> Vec<String> {
         .chain(has_tutorial.then(|| TUTORIAL.to_owned()))
         .chain((pages == root()).then(|| DEPLOY.to_owned()))
         .collect();
+    // `tests/spring` follows this one, since it needs Spring services and a config server.
+    names.retain(|name| name != "spring-cloud-config");
     if let Ok(chosen) = env::var("GUIDES") {
         names.retain(|name| chosen.contains(name));
     }

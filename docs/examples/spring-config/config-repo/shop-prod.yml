@@ -1,0 +1,1 @@
+shop.discount: 10

@@ -1,0 +1,3 @@
+shop:
+  winner: application-prod
+  profile-or-own: application-prod

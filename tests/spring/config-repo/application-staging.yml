@@ -1,0 +1,2 @@
+shop:
+  winner: application-staging

@@ -1,0 +1,2 @@
+shop:
+  winner: legacy-prod

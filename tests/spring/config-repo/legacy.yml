@@ -1,0 +1,7 @@
+shop:
+  discount: 10
+  winner: legacy
+  shared-or-own: legacy
+  profile-or-own: legacy
+  hosts: [legacy]
+  pool:

@@ -1,0 +1,2 @@
+shop:
+  winner: shop-prod

@@ -1,0 +1,1 @@
+shop: {packaged: jar, winner: jar}

@@ -1,0 +1,3 @@
+spring:
+  application: {name: legacy}
+  cloud: {config: {uri: "http://${CONFIG_SERVER}", fail-fast: true}}

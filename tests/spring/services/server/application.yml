@@ -1,0 +1,3 @@
+spring:
+  profiles: {active: native}
+  cloud: {config: {server: {native: {search-locations: "file:/config-repo"}}}}

@@ -1,0 +1,1 @@
+shop: {packaged-prod: jar, winner: jar-prod, base: jar-prod}
