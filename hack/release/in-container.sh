@@ -24,6 +24,11 @@ tools() {
   apt-get update
   apt-get install --yes --no-install-recommends "gcc-${processor/_/-}-linux-gnu" \
     "libc6-dev-$TARGETARCH-cross"
+  # In Debian 12, the cross library's libm.a names two files in a folder that only amd64 has.
+  if [ "$TARGETARCH" = amd64 ]; then
+    mkdir -p /usr/lib/x86_64-linux-gnu
+    ln -sf /usr/x86_64-linux-gnu/lib/{libm-*.a,libmvec.a} /usr/lib/x86_64-linux-gnu
+  fi
   rustup target add "$target"
 }
 
