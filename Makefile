@@ -79,7 +79,7 @@ GROUPS_OF_TASKS := Every day: install plugin demo demo-stop check test test-all;
 
 # The script reads the variables from its environment, so no shell interprets them.
 .PHONY: install plugin test-install
-install: ## builds Quorate, and installs or upgrades it in the current context; REGISTRY= is needed except for kind, minikube and k3d; SET=a=b and VALUES=FILE set values of the chart, and YES=1 does not ask
+install: ## builds Quorate, and installs or upgrades it in the current context; REGISTRY= is needed except for a laptop's own cluster; SET=a=b and VALUES=FILE set values of the chart, and YES=1 does not ask
 	@hack/install/install.sh
 
 plugin: ## builds and installs only the kubectl plugin

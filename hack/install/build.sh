@@ -52,6 +52,24 @@ choose_builder() {
   fi
 }
 
+# Prints the bytes of memory of the machine that compiles the images.
+builder_memory() {
+  case $builder in
+    cargo) awk '/^MemTotal:/ {printf "%.0f", $2 * 1024}' /proc/meminfo ;;
+    docker) docker info --format '{{.MemTotal}}' ;;
+    podman) podman info --format '{{.Host.MemTotal}}' ;;
+  esac
+}
+
+# This is no error, because swap may make up for it. A machine of 4 GiB reports a little less.
+warn_of_little_memory() {
+  local bytes cure="Add swap"
+  bytes=$(builder_memory 2>/dev/null) || return 0
+  [[ $bytes =~ ^[0-9]+$ ]] && [ $((bytes >> 20)) -lt 3600 ] || return 0
+  [ "$builder" = cargo ] || cure="Give its virtual machine 4 GiB or more"
+  echo "Warning: $builder has $((bytes >> 20)) MiB of memory, so the compiler may be killed. $cure." >&2
+}
+
 # Prints what decides the content of the images, apart from the commit.
 build_inputs() {
   local sources=(Cargo.toml Cargo.lock crds libs operator sidecar hack/{install,release})
@@ -73,8 +91,12 @@ name_images() {
   esac
 }
 
+repository_of() { # PART
+  echo "${registry:-docker.io}/$prefix$1"
+}
+
 image_of() { # PART
-  echo "${registry:-docker.io}/$prefix$1:$tag"
+  echo "$(repository_of "$1"):$tag"
 }
 
 install_plugin() { # [PROGRAM…] to compile in the same run of cargo

@@ -9,6 +9,21 @@ need_clients() {
   esac
 }
 
+current_server() {
+  kubectl config view --minify --output 'jsonpath={.clusters[0].cluster.server}' 2>/dev/null
+}
+
+# Without KUBECONFIG, the kubectl of k3s reads a file of its own. Helm and the plugin read
+# ~/.kube/config, and would find no cluster there, or another one with the same name.
+need_one_kubeconfig() {
+  local server
+  [ -z "${KUBECONFIG:-}" ] || return 0
+  [[ $(kubectl version --client 2>/dev/null) = *+k3s* ]] || return 0
+  server=$(current_server) && [ "$server" = "$(KUBECONFIG=$HOME/.kube/config current_server)" ] ||
+    problem "missing: KUBECONFIG, because only the kubectl of k3s finds this cluster without it." \
+      "Run: (umask 077; sudo cat /etc/rancher/k3s/k3s.yaml >~/k3s.yaml); export KUBECONFIG=~/k3s.yaml"
+}
+
 # Prints the distinct values that the Linux nodes have in a field.
 of_nodes() { # JSONPATH
   kubectl --context "$context" --request-timeout=20s get nodes --selector kubernetes.io/os=linux \
@@ -30,7 +45,20 @@ read_cluster() {
   esac
 }
 
-# Sets loader to kind, minikube, k3d or nothing, and cluster to the name which that program uses.
+nodes_use_docker() {
+  [[ $(of_nodes .status.nodeInfo.containerRuntimeVersion) = docker://* ]]
+}
+
+# The name of a context does not show this, since a laptop may have several Docker engines.
+node_runs_on_our_docker() {
+  local engine_host
+  nodes_use_docker || return 1
+  engine_host=$(docker info --format '{{.Name}}' 2>/dev/null | tr '[:upper:]' '[:lower:]') || return 1
+  [ "$(of_nodes .metadata.name)" = "$engine_host" ]
+}
+
+# Sets loader to kind, minikube, k3d, docker or nothing, and cluster to the name which that program
+# uses.
 find_local_cluster() {
   local provider engine
   provider=$(of_nodes .spec.providerID) || provider=
@@ -44,6 +72,8 @@ find_local_cluster() {
     IFS=/ read -r engine cluster _ <<<"${provider#kind://}"
     loader=kind
     [ "$engine" = docker ] || export KIND_EXPERIMENTAL_PROVIDER=$engine
+  elif node_runs_on_our_docker; then
+    loader=docker
   fi
 }
 

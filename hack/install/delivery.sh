@@ -14,13 +14,32 @@ choose_delivery() {
   find_local_cluster
   destination="loaded into the $loader cluster $cluster"
   if [ -z "$loader" ]; then
-    problem "missing: REGISTRY, because the context $context is not of kind, minikube or k3d." \
-      "Name one that its nodes can pull from: make install REGISTRY=registry.example.com"
+    problem "missing: REGISTRY, because the nodes of the context $context cannot get images" \
+      "from this machine directly. Name a registry that they can pull from:" \
+      "make install REGISTRY=registry.example.com"
+    explain_desktop_cluster
+  elif [ "$loader" = docker ]; then
+    destination="kept in Docker, on which the node runs"
   elif ! has "$loader"; then
     problem "missing: $loader, to load the images. Install it, or set REGISTRY."
   elif ! loader_knows_cluster; then
     problem "$loader finds no cluster $cluster on this machine. Start it, or set REGISTRY."
+    explain_desktop_cluster
   fi
+}
+
+# Says how the cluster of a desktop application could do without a registry.
+explain_desktop_cluster() {
+  case $context in
+    docker-desktop | rancher-desktop | orbstack | colima | colima-*) ;;
+    *) return 0 ;;
+  esac
+  if nodes_use_docker; then
+    echo "Or let docker reach the engine of $context: see docker context ls, and DOCKER_HOST."
+  else
+    echo "Or let the cluster run on Docker instead of containerd: choose kubeadm in Docker Desktop," \
+      "dockerd in Rancher Desktop, or --runtime docker in colima."
+  fi >&2
 }
 
 # A name without a host would mean Docker Hub. The error omits the value, which may hold a password.
@@ -61,6 +80,7 @@ push() { # IMAGE ARCHIVE
 
 # An archive works whichever engine runs the cluster.
 load() { # IMAGE ARCHIVE
+  [ "$builder/$loader" != docker/docker ] || return 0
   if [ "$builder" != cargo ]; then
     mkdir -p target/images
     rm -f "$2" # Podman does not overwrite it.
@@ -70,6 +90,7 @@ load() { # IMAGE ARCHIVE
     kind) kind load image-archive "$2" --name "$cluster" ;;
     minikube) minikube image load "$2" --profile "$cluster" ;;
     k3d) k3d image import "$2" --cluster "$cluster" ;;
+    docker) docker load --input "$2" ;;
   esac
 }
 

@@ -13,6 +13,12 @@ case $call in
   "cargo install "*) mkdir -p "$HOME/.cargo/bin" && cp "$0" "$HOME/.cargo/bin/kubectl-quorate" ;;
   "kubectl config current-context") echo "${FAKE_CONTEXT:-staging}" ;;
   kubectl*architecture*) echo "${FAKE_NODES-amd64 amd64}" | tr ' ' '\n' ;;
+  "kubectl version --client") echo "Client Version: ${FAKE_KUBECTL:-v1.34.1}" ;;
+  "kubectl config view "*) [ -z "${KUBECONFIG:-}" ] && echo k3s || echo "${FAKE_HOME_SERVER:-}" ;;
+  kubectl*containerRuntimeVersion*) echo "${FAKE_RUNTIME:-docker}://1.0" ;;
+  kubectl*metadata.name*) echo "${FAKE_CONTEXT:-worker}" ;;
+  "docker info --format {{.Name}}") echo "${FAKE_DOCKER_HOST:-${FAKE_CONTEXT:-laptop}}" ;;
+  *MemTotal*) echo "${FAKE_MEMORY:-8300000000}" ;;
   kubectl*providerID*) echo "${FAKE_PROVIDER:-}" ;;
   kubectl*minikube*) echo "${FAKE_MINIKUBE:-}" ;;
   kubectl*"get namespace shop "*) echo shop ;;

@@ -52,6 +52,7 @@ if [ "${1:-}" = plugin ]; then
   exit
 fi
 need_clients
+need_one_kubeconfig
 commit=$(git rev-parse --verify HEAD) ||
   problem "missing: a clone made by git, because its commit names the images"
 stop_at_problems
@@ -68,8 +69,12 @@ stop_at_problems
 cat <<END
 This will $action Quorate in the context $context, in the namespace $NAMESPACE.
   Images: built by $builder for linux/$architecture, and $destination
+    $(repository_of operator)
+    $(repository_of sidecar)
   Plugin: $PLUGIN
 END
+[ -z "$registry" ] || echo "Create both repositories first if a push does not, as in Amazon ECR."
+warn_of_little_memory
 confirm
 
 step "1/4 Building. The first build compiles about 300 crates, and the last ones take longest"

@@ -20,6 +20,8 @@ MAC = {"FAKE_SYSTEM": "Darwin", "FAKE_MACHINE": "arm64"}
 KIND = {"REGISTRY": None, "FAKE_PROVIDER": "kind://docker/dev/dev-control-plane"}
 MINIKUBE = {"REGISTRY": None, "FAKE_MINIKUBE": "dev"}
 K3D = {"REGISTRY": None, "FAKE_CONTEXT": "k3d-dev"}
+DESKTOP = {"REGISTRY": None, "FAKE_CONTEXT": "rancher-desktop"}
+K3S = {"FAKE_KUBECTL": "v1.34.1+k3s1"}
 ARCHIVE = "target/images/quorate-PART.tar"
 PUSHED = "registry.test/quorate/quorate-PART:TAG"
 LOADED = "docker.io/quorate/quorate-PART:TAG"
@@ -128,6 +130,33 @@ class Install(unittest.TestCase):
             self.make(**KIND, **MAC, ENGINE=engine)
             self.assert_calls(f"{engine} save --output {ARCHIVE} {LOADED}", kind)
 
+    def test_a_node_on_the_building_docker_needs_no_delivery(self) -> None:
+        for context in ("docker-desktop", "rancher-desktop", "orbstack", "colima"):
+            self.make(**MAC, REGISTRY=None, FAKE_CONTEXT=context, FAKE_DOCKER_HOST=context.upper())
+            self.assert_calls("docker build ", f"--tag {LOADED}", "global.imageRegistry= ")
+            self.assertNotRegex(self.calls, " push | save | load ")
+
+    def test_the_nodes_docker_loads_what_others_have_built(self) -> None:
+        for builder in ({}, {"ENGINE": "podman"}):
+            self.make(**DESKTOP, **builder)
+            self.assert_calls(LOADED, f"docker load --input {ARCHIVE}")
+
+    def test_repositories_are_named_before_the_question(self) -> None:
+        self.make(YES=None, succeeds=False)
+        names = "registry.test/quorate/quorate-operator\n.*registry.test/quorate/quorate-sidecar\n"
+        self.assertRegex(self.output, f"(?s){names}.*Continue")
+
+    def test_little_memory_is_a_warning(self) -> None:
+        for engine in ("docker", "podman"):
+            for mebibytes, warns in [(1950, True), (3900, False)]:
+                self.make(ENGINE=engine, FAKE_MEMORY=mebibytes << 20)
+                self.assertEqual(f"{engine} has {mebibytes} MiB" in self.output, warns)
+
+    def test_k3s_works_with_a_kubeconfig_that_helm_finds(self) -> None:
+        for found in ({"KUBECONFIG": "k3s.yaml"}, {"FAKE_HOME_SERVER": "k3s"}):
+            self.make(**K3S, **found)
+            self.assert_calls(PUSHED)
+
     def test_problems_are_named_before_any_build(self):
         for message, case in [
             ("missing: cargo.*missing: cc.*missing: kubectl.*missing: helm", {"without": FAKE}),
@@ -150,6 +179,12 @@ class Install(unittest.TestCase):
             ("flock or readelf", {"without": "readelf docker podman"}),
             ("missing: skopeo", {"without": "skopeo docker podman"}),
             ("missing: REGISTRY", {"REGISTRY": None}),
+            ("REGISTRY.*docker context", {**DESKTOP, "FAKE_DOCKER_HOST": "colima"}),
+            ("REGISTRY.*docker context", {**DESKTOP, "without": "docker"}),
+            ("REGISTRY.*dockerd in Rancher", {**DESKTOP, "FAKE_RUNTIME": "containerd"}),
+            ("missing: KUBECONFIG", K3S),
+            ("missing: KUBECONFIG", {**K3S, "FAKE_HOME_SERVER": "another"}),
+            ("missing: KUBECONFIG", {**K3S, "FAKE_FAILING": "config view"}),
             ("missing: kind", {**KIND, "without": "kind"}),
             ("missing: minikube", {**MINIKUBE, "without": "minikube"}),
             ("missing: k3d", {**K3D, "without": "k3d"}),
@@ -176,7 +211,8 @@ class Install(unittest.TestCase):
         self.make()
         calls = re.findall(r"(?m)^(?:kubectl|helm).*", self.calls)
         others = [call for call in calls if "context staging" not in call]
-        self.assertEqual(others, ["helm version --short", "kubectl config current-context"])
+        versions = ["helm version --short", "kubectl version --client"]
+        self.assertEqual(others, [*versions, "kubectl config current-context"])
 
     def test_an_upgrade_keeps_values_and_registry(self):
         values = (
