@@ -19,7 +19,7 @@ use quorate_harness::{
 use crate::site;
 
 const TUTORIAL: &str = "get-started";
-const DEPLOY: &str = "deploy";
+const DEPLOY: &str = "gitops";
 const RELEASES: &str = "tests/compat/releases";
 
 /// Returns the releases that have pages to follow, which the oldest one has not.
@@ -102,7 +102,7 @@ fn follow(cluster: &Cluster, pages: &Path, guide: &str) -> anyhow::Result<()> {
     shell.install(&tools::debian("lua5.1")?)?;
     let folder = match guide {
         TUTORIAL => "docs",
-        DEPLOY => "docs/start",
+        DEPLOY => "docs/config",
         _ => "docs/guides",
     };
     let page = fs::read_to_string(pages.join(format!("{folder}/{guide}.md")))?;
