@@ -19,7 +19,8 @@ need_one_kubeconfig() {
   local server
   [ -z "${KUBECONFIG:-}" ] || return 0
   [[ $(kubectl version --client 2>/dev/null) = *+k3s* ]] || return 0
-  server=$(current_server) && [ "$server" = "$(KUBECONFIG=$HOME/.kube/config current_server)" ] ||
+  server=$(current_server) || server=unreadable
+  [ "$server" = "$(KUBECONFIG=$HOME/.kube/config current_server)" ] ||
     problem "missing: KUBECONFIG, because only the kubectl of k3s finds this cluster without it." \
       "Run: (umask 077; sudo cat /etc/rancher/k3s/k3s.yaml >~/k3s.yaml); export KUBECONFIG=~/k3s.yaml"
 }
