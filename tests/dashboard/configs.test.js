@@ -104,7 +104,7 @@ chapter("a rule holds a change until it is allowed, and its markup stays text", 
   await audit(page);
   await confirm(difference(20, 50));
   await reaches("Up to date", "good", ["Undo"]);
-  await shows(page, /Taken back .*pre-publish check/, CHANGES);
+  await shows(page, /Rolled back .*pre-publish check/, CHANGES);
 });
 
 chapter("Undo takes back the last change, and pins", async () => {
@@ -158,7 +158,7 @@ chapter("without a health gate, a change that crashes the pods is failing", asyn
   await shows(page, difference(30, 1), ".file");
 });
 
-chapter("a shared config names the users that reject it first", async () => {
+chapter("a shared config first names the dependent configs that reject it", async () => {
   const share = (size) =>
     simple(shop, "defaults", null, { layers: [{ name: "all", inline: { size } }] });
   const layers = [{ name: "shared", configRef: { name: "defaults", file: "app.yaml" } }];
@@ -167,12 +167,16 @@ chapter("a shared config names the users that reject it first", async () => {
   await simple(shop, "lenient", null, { layers });
   await simple(shop, "strict", null, { layers, validation });
   await go(page, `configs/${shop.name}/defaults`);
-  await shows(page, /^Up to date: 2/, fact("Users"));
+  await shows(page, /^Up to date: 2/, fact("Dependent configs"));
   await share(0);
-  await shows(page, /^Rejected .*: 1 · \S+strict Up to date: 1 · \S+lenient$/, fact("Users"));
+  await shows(
+    page,
+    /^Rejected .*: 1 · \S+strict Up to date: 1 · \S+lenient$/,
+    fact("Dependent configs"),
+  );
   await audit(page);
   await page
-    .locator(`${fact("Users")} a`)
+    .locator(`${fact("Dependent configs")} a`)
     .first()
     .click();
   await shows(page, /self.size > 0/, fact("Cause"));

@@ -60,7 +60,7 @@ const bakedShare = () =>
 
 async function assertBake({ bake }) {
   if (!bake) return assert.equal(await amount(fact("Bake time")), 0);
-  await shows(page, bake.endsAt ? /^10s of .* left$/ : /when a new pod is well/, "[role=timer]");
+  await shows(page, bake.endsAt ? /^10s of .* left$/ : /when a new pod is healthy/, "[role=timer]");
   const expected = bake.endsAt ? 1 - 10 / bake.seconds : 0;
   assert(Math.abs((await bakedShare()) - expected) < 0.001);
 }

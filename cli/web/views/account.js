@@ -33,7 +33,7 @@ const OUTCOMES = {
   Reverted: "Rolled back the failed change",
   Replaced: "Replaced during its trial",
   Halted: "Halted",
-  TakenBack: "Taken back",
+  TakenBack: "Rolled back",
   Held: "Held",
   Failed: "Failed",
 };
@@ -92,7 +92,7 @@ export const subjectOf = ({ fields = [], sources = [] } = {}) =>
   [...fields, ...sources.map(sourceOf)].join(", ");
 
 export const Account = ({ status }) => html`
-  <section class="card account stack ${toneOf(status)}" aria-label="Account">
+  <section class="card account stack ${toneOf(status)}" aria-label="Status">
     ${isKnown(status) ? html`<${Facts} ...${status} />` : paragraph(conditionOf(status))}
   </section>
 `;
@@ -123,7 +123,7 @@ function Facts({ namespace, account, awaitsCommand, revertedChange, warnings }) 
     ...(awaitsCommand
       ? { "Before it": capitalized(summary), ...verdict }
       : { ...verdict, ...outlook }),
-    Users: users && html`<${Users} ...${users} />`,
+    "Dependent configs": users && html`<${Users} ...${users} />`,
     Configs: configs?.map((config) => html`<${ReadConfig} namespace=${namespace} ...${config} />`),
     Notes: notes?.map(paragraph),
     Warnings: warnings?.map(paragraph),
@@ -192,7 +192,7 @@ function Bake({ seconds, endsAt }) {
     <div class="meter busy">
       <${Bar} parts=${{ busy: seconds - left }} total=${seconds} />
       <span role="timer">
-        ${endsAt ? running : `${duration(seconds)}, which starts when a new pod is well`}
+        ${endsAt ? running : `${duration(seconds)}, which starts when a new pod is healthy`}
       </span>
     </div>
   `;

@@ -25,7 +25,7 @@ const STATES = {
   unprotected: "Without copies",
   canary: "Canary",
   staged: "Staged",
-  pinned: "Pinned",
+  pinned: "Fixed content",
   protected: "With copies",
   applied: "Applied",
 };
