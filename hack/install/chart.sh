@@ -66,15 +66,17 @@ install_chart() {
     "If the nodes may not pull the images, set imagePullSecrets."
 }
 
-# Policies and webhooks take effect a moment after the operator is ready.
 check_installation() {
-  local served report attempts=30
+  local served check report attempts=30
   read_release
   served=$(first_served_namespace)
-  until report=$("$PLUGIN" check --context "$context" --namespace "${served:-default}" 2>&1); do
+  check=("$PLUGIN" check --context "$context" --namespace "${served:-default}")
+  # Policies and webhooks take effect a moment after the operator is ready.
+  until report=$("${check[@]}" 2>&1); do
     attempts=$((attempts - 1))
     [ "$attempts" != 0 ] || fail "$report"$'\n'"The chart is installed, but this check fails."
     sleep 2
   done
-  echo "$report"
+  # Only a real pod shows that the nodes have the sidecar's image, or may pull it.
+  "${check[@]}" --trial-pod || fail "The chart is installed, but this check fails."
 }

@@ -84,6 +84,6 @@ deliver operator
 deliver sidecar
 step "3/4 Installing the chart, and waiting for the operator"
 install_chart
-step "4/4 Checking the installation"
+step "4/4 Checking the installation, and starting one pod with a sidecar"
 check_installation
 step "Quorate runs in the context $context. Continue with docs/get-started.md."

@@ -26,7 +26,8 @@ operator() { # JSONPATH
   kubectl --namespace quorate-system get deployment quorate-operator --output "jsonpath={$1}"
 }
 
-time make install SET=replicaCount=1 <<<y
+time make install SET=replicaCount=1 <<<y | tee "$work/said"
+grep -q 'trial-pod  *ok' "$work/said"
 first_image=$(operator ..image)
 helm upgrade quorate charts/quorate --namespace quorate-system --reset-then-reuse-values --wait \
   --set podLabels.team=shop >/dev/null

@@ -78,7 +78,7 @@ class Install(unittest.TestCase):
     def assert_calls(self, *expected):
         """Checks that these calls come in this order for each image, before Helm and the check."""
         for part in ("operator", "sidecar"):
-            calls = [*expected, "--wait", "kubectl-quorate check"]
+            calls = [*expected, "--wait", "kubectl-quorate check", "--trial-pod"]
             calls = [call.replace("PART", part).replace("TAG", self.tag()) for call in calls]
             self.assertRegex(self.calls, "(?s)" + ".*".join(map(re.escape, calls)))
 
@@ -248,10 +248,12 @@ class Install(unittest.TestCase):
             ("skopeo copy", "skopeo login registry.test", "3/4"),
             ("--wait", "imagePullSecrets", "4/4"),
             ("quorate check", "kubectl-quorate has failed", "Quorate runs"),
+            ("--trial-pod", "kubectl-quorate has failed", "Quorate runs"),
         ]:
             self.make(FAKE_FAILING=failing, succeeds=False)
             self.assertIn(message, self.output)
             self.assertNotIn(next_step, self.output)
+            self.assertEqual(self.calls.count("--trial-pod"), int(failing == "--trial-pod"))
 
     def test_the_plugin_alone_needs_no_cluster(self):
         self.make("plugin", without="kubectl helm")
