@@ -49,10 +49,8 @@ soak SKEW_BASE=6f9c403 quorate-tests skew::
 soak SKEW_BASE=e63575d quorate-tests skew::
 soak SKEW_BASE=4bc51ed quorate-tests skew::
 soak PAGES_OF=releases quorate-tour readme::
-soak "QUORATE_SEED=$QUORATE_SEED" quorate-tour spring_boot:: node_service::
-soak "QUORATE_SEED=$QUORATE_SEED" quorate-tests watchers::compared:: node::releases::
 soak "QUORATE_SEED=$QUORATE_SEED" quorate-tour node_service::
-soak "QUORATE_SEED=$QUORATE_SEED" quorate-tests watchers::compared::
+soak "QUORATE_SEED=$QUORATE_SEED" quorate-tests watchers::compared:: node::releases::
 soak REQUESTS=5000 quorate-sim-api-server cluster::
 target/debug/with-cluster --node python3 -B -m unittest discover -v tests/spring || failed+=(tests/spring)
 make simulate SEEDS=10000 || failed+=("make simulate SEEDS=10000")

@@ -2,7 +2,7 @@
 //!
 //! Guarantees that a restart waits at most [`Times::CHECKS`] beyond its settle time, and that no
 //! pod's check decides for pods of another template. Assumes that an upgrade changes its workloads
-//! within the settle time of its content: `decide::releases` covers a later change.
+//! within the settle time of its content: after a later change, the content returns.
 
 use std::{collections::BTreeMap, time::Duration};
 

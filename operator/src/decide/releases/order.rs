@@ -174,7 +174,8 @@ impl Workload<'_> {
     }
 
     /// A release is complete when all new pods have worked, and the old ones are gone. One that
-    /// stands still for the deadline, as below a partition, no longer keeps edits from the old pods.
+    /// stands still for the deadline, as below a partition, no longer keeps edits from the old
+    /// pods.
     fn end_if_complete(&self, release: &mut Release) {
         let DecisionInput { spec, inputs, .. } = self.context;
         let is_new = |hash: &str| release.current.has(hash);

@@ -2,7 +2,7 @@
 //!
 //! A step chooses its canary pods among those that report ([`selection`]).
 //! Pods created during a step run the published revision until the next step, unless the candidate
-//! came with their pod spec ([`releases`](crate::decide::releases)).
+//! came with their pod spec.
 //!
 //! A step is complete when the canary pods applied the candidate, the bake time is over and every
 //! gate passed. Stale pods are not chosen. Pods that do not report are ignored after a while, but

@@ -80,8 +80,8 @@ pub(super) struct Choice<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fitness {
     /// It has tried the candidate that this one replaces, or has refused the values of this offer.
-    /// So no second pod is put at risk, and a second edit cannot hide what the first has done. Or it
-    /// belongs to the release that the candidate came with, and is down without it.
+    /// So no second pod is put at risk, and a second edit cannot hide what the first has done. Or
+    /// it belongs to the release that the candidate came with, and is down without it.
     Involved,
     Healthy,
     /// It would say little about the candidate.
