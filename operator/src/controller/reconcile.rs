@@ -221,7 +221,7 @@ async fn finish(
         }
     }
     if let Some(head) = run.snapshot.head() {
-        conditions = status::with_releases(conditions, config.status.as_ref(), head, &inputs);
+        conditions = status::with_releases(conditions, config, head, &inputs);
     }
     let (delivery, published) = (store.delivery(config), run.snapshot.published());
     conditions = status::with_rejected_outputs(conditions, config, &delivery, published);

@@ -212,7 +212,9 @@ pub fn new_status(
             } = &head.rollout_state;
             status.revision = Some(head.revision);
             status.hash = Some(head.hash.clone());
-            status.rolled_back = rolled_back.as_ref().map(|entry| entry.revision);
+            let is_final = !releases::is_verdict_open(inputs.conditions, head);
+            status.rolled_back =
+                (rolled_back.as_ref().filter(|_| is_final)).map(|entry| entry.revision);
             status.superseded = *superseded;
             let baking_since = snapshot
                 .baking_since()

@@ -1,25 +1,23 @@
 //! Says what the status shows of content that comes with a new pod spec.
 
 use kube::ResourceExt;
-use quorate_crds::{
-    DistributedConfig, DistributedConfigStatus, Phase, Release, ReleaseStage, head::Head,
-};
+use quorate_crds::{DistributedConfig, Phase, Release, ReleaseStage, Strategy, head::Head};
 
 use super::{ConditionSet, conditions::reconciling};
 use crate::{
     Reason,
     decide::{
-        facts::{RolloutInputs, words::name_list},
+        facts::{RolloutInputs, rollout_of, words::name_list},
         releases::{Restraint, may_get_new_judges, restraint},
     },
     store::{Pod, health::Role},
 };
 
-/// Keeps deploy tools waiting while the outcome of a release is open. `shown` is the last status.
+/// Keeps deploy tools waiting while the outcome of a release is open.
 #[must_use]
 pub fn with_releases(
     conditions: ConditionSet,
-    shown: Option<&DistributedConfigStatus>,
+    config: &DistributedConfig,
     head: &Head,
     inputs: &RolloutInputs,
 ) -> ConditionSet {
@@ -28,7 +26,7 @@ pub fn with_releases(
         .rolled_back
         .as_ref()
         .map(|of| of.revision);
-    let is_announced = shown.is_some_and(|status| {
+    let is_announced = config.status.as_ref().is_some_and(|status| {
         status.phase == Some(Phase::RolledBack) && status.rolled_back == rolled_back
     });
     let keeps_other_files = || {
@@ -37,8 +35,12 @@ pub fn with_releases(
             pod.health.role == Role::Unsuited && !report.has_files_of(head.revision)
         })
     };
+    let is_open = || {
+        let has_waited = rollout_of(&config.spec).strategy == Strategy::Canary;
+        !has_waited && !is_announced && may_get_new_judges(head, inputs)
+    };
     match conditions.reason {
-        Reason::RolledBack if !is_announced && may_get_new_judges(head, inputs) => reconciling(
+        Reason::RolledBack if is_open() => reconciling(
             Reason::RolloutProgressing,
             "the old pods have rejected it, and pods of a new version would try it again"
                 .to_owned(),
@@ -52,6 +54,14 @@ pub fn with_releases(
         }
         _ => conditions,
     }
+}
+
+/// Whether [`with_releases`] has kept the last rollback out of these conditions. No other field of
+/// the status may show it then.
+pub(super) fn is_verdict_open(conditions: &ConditionSet, head: &Head) -> bool {
+    let state = &head.rollout_state;
+    let is_idle = state.rollout.is_none() && state.baking_since.is_none();
+    conditions.reason == Reason::RolloutProgressing && is_idle && !state.health.releases.is_empty()
 }
 
 /// The workloads whose new pods fail both with the content of their release and without it.

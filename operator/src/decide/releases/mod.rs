@@ -162,7 +162,8 @@ pub fn is_any_stalled(head: &Head, inputs: &RolloutInputs) -> bool {
 ///
 /// A deploy tool writes the ConfigMap before the workload, and old pods refuse it within
 /// milliseconds. Under `Recreate`, the first new pod even comes only after their end. Helm and Flux
-/// would fail a good release at the first sight of that verdict.
+/// would fail a good release at the first sight of that verdict. A Canary waits before it chooses
+/// its pods instead.
 #[must_use]
 pub fn may_get_new_judges(head: &Head, inputs: &RolloutInputs) -> bool {
     let state = &head.rollout_state;
