@@ -4,11 +4,11 @@
 //! judged such content, they would reject it, and the new pods could never start. So a verdict
 //! belongs to the pod spec that gave it:
 //!
-//! 1. [`order`] records which pod spec of each workload replaces which.
-//! 2. [`content`] says which content came with the newest. Its pods start on that content, and
+//! 1. `order` records which pod spec of each workload replaces which.
+//! 2. `content` says which content came with the newest. Its pods start on that content, and
 //!    [`roles`] makes them its only judges in their workload.
 //! 3. [`holds`] keeps the predecessors on their files after the publication.
-//! 4. If the content is rolled back, [`way_back`] tries the old files on some new pods before the
+//! 4. If the content is rolled back, `way_back` tries the old files on some new pods before the
 //!    others lose theirs.
 //!
 //! A protected workload needs none of this, since each of its pods has fixed content.
