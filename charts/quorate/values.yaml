@@ -300,8 +300,8 @@ policies:
     # User names that may write any ConfigReplica.
     exemptUsers: []
   heads:
-    # Only the operator may write and delete published Secrets (heads), candidates and log entries.
-    # The verb `erase` on configs allows deleting log entries too, for `kubectl quorate erase`.
+    # Only the operator may write and delete published Secrets, candidates and history entries.
+    # The verb `erase` on configs allows deleting history entries too, for `kubectl quorate erase`.
     enabled: true
     # User names that may do so too, such as that of a backup tool.
     exemptUsers: []

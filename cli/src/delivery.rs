@@ -54,7 +54,11 @@ impl DeliveryView {
             ]
         });
         let pins = self.pins.iter().map(|pin| {
-            let note = if pin.missing { " (not in the log)" } else { "" };
+            let note = if pin.missing {
+                " (not in the history)"
+            } else {
+                ""
+            };
             [
                 pin.template.clone(),
                 format!("{}{note}", pin.revision),

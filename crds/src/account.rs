@@ -39,7 +39,7 @@ pub struct Account {
     /// What a person should do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
-    /// How to take the change back, if it has changed the pod template. Quorate cannot do that.
+    /// How to roll the change back, if it has changed the pod template. Quorate cannot do that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub way_back: Option<String>,
     /// Which probes and gates have judged the change, and which could not.
@@ -58,7 +58,7 @@ pub struct Account {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub configs: Vec<ReadConfig>,
-    /// The configs that use this one.
+    /// The configs that depend on this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub users: Option<Box<ConfigUsers>>,
     /// The files of other configs that this one reads.
@@ -69,7 +69,7 @@ pub struct Account {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub lacking_secrets: Vec<String>,
-    /// When a change that was taken back is tried again by itself.
+    /// When a change that was rolled back is tried again by itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_at: Option<Time>,
     /// How many pods the workload wants, or how many read the config.
@@ -267,9 +267,9 @@ pub enum WorkloadAction {
     Retry,
     /// `promote --force` lets it through.
     Promote,
-    /// `undo` takes its ConfigMaps and Secrets back.
+    /// `undo` rolls its ConfigMaps and Secrets back.
     Undo,
-    /// `abort` halts a release whose pod spec cannot be taken back.
+    /// `abort` halts a release whose pod spec cannot be rolled back.
     Halt,
     /// `allow` lets a held change pass.
     Allow,
@@ -281,9 +281,9 @@ pub enum WorkloadAction {
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct BakeProgress {
-    /// How long a new pod must be well.
+    /// How long a new pod must be healthy.
     pub seconds: i64,
-    /// When that time is over. It is absent while no new pod is well.
+    /// When that time is over. It is absent while no new pod is healthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ends_at: Option<Time>,
 }
@@ -442,7 +442,7 @@ pub enum ChangeOutcome {
     Replaced,
     /// It was halted at its first pods.
     Halted,
-    /// Its content was taken back.
+    /// Its content was rolled back.
     TakenBack,
     /// It was kept from the pods.
     Held,
@@ -473,7 +473,7 @@ impl fmt::Display for ChangeOutcome {
             Self::Reverted => "rolled back the failed change",
             Self::Replaced => "replaced during its trial",
             Self::Halted => "halted",
-            Self::TakenBack => "taken back",
+            Self::TakenBack => "rolled back",
             Self::Held => "held",
             Self::Failed => "failed",
         })

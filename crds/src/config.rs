@@ -275,7 +275,7 @@ pub struct Layer {
     pub config_ref: Option<ConfigRef>,
 
     /// Whether this source suits any content of the others, as a rotating password does. Its new
-    /// values then reach the pods while other changes are invalid, held, taken back or behind a
+    /// values then reach the pods while other changes are invalid, held, rolled back or behind a
     /// pin.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub independent: bool,

@@ -209,7 +209,7 @@ enum Role {
     AgreedContent,
 }
 
-/// Why a Secret is not a valid head. The error never contains a value.
+/// Why a Secret is not a valid published Secret. The error never contains a value.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum HeadError {
     /// An annotation is missing or malformed.

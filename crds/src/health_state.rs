@@ -29,7 +29,7 @@ pub struct HealthState {
     /// The pods that had the content of the last rollback, and had worked before it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub victims: Option<PodSet>,
-    /// When a candidate was last taken back because the pods without it had failed too.
+    /// When a candidate was last rolled back because the pods without it had failed too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub withdrawn_at: Option<Timestamp>,
     /// The revisions on which pods with a sidecar have started, newest first.
@@ -143,7 +143,7 @@ pub struct AppliedPin {
     /// The hash of the content that it has replaced, until `undone` accounts for that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced: Option<String>,
-    /// The digests of the independent values that it has taken back.
+    /// The digests of the independent values that it has rolled back.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub undone: BTreeSet<String>,
 }

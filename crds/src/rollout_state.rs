@@ -16,7 +16,7 @@ use crate::{Freshness, HealthState};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ContentRef {
-    /// The uid of the Secret that holds the content: a candidate, or the published Secret (head).
+    /// The uid of the Secret that holds the content: a candidate, or the published Secret.
     pub uid: String,
     /// The revision number. A number is never used for other content, even after a rollback.
     pub revision: i64,

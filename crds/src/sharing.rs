@@ -19,7 +19,8 @@ pub struct ConfigUsers {
     pub unreached: i32,
     /// The same in words, with the first names.
     pub message: String,
-    /// The first eight users in each state, beginning with those that have rejected the change.
+    /// The first eight dependent configs in each state, beginning with those that have rejected the
+    /// change.
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub names: Vec<ConfigUser>,
 }
@@ -56,7 +57,7 @@ pub enum UserState {
 pub struct UsedFile {
     /// The layer.
     pub layer: String,
-    /// The revision that the other config had published when this account was made.
+    /// The revision that the other config had published when this status was written.
     pub revision: i64,
     /// What this config has made of that revision's file.
     pub state: UserState,

@@ -287,7 +287,7 @@ pub struct PodCounts {
     /// have no sidecar, so they never confirm it.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub delivered: i32,
-    /// How many pods of spec.selector are pinned to a revision. They are in no other count.
+    /// How many pods of spec.selector have fixed content. They are in no other count.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub pinned: i32,
     /// How many pods with a sidecar have yet to answer, or to finish their reload hooks. At least 1

@@ -13,7 +13,7 @@ const MAX_NAME: usize = 63;
 
 /// Protects a workload of this namespace. The config's content is that of the ConfigMaps and
 /// Secrets which its pods use. Each version of the pod template gets copies of them, a change
-/// restarts the workload, and a change with which the new pods fail is taken back.
+/// restarts the workload, and a change with which the new pods fail is rolled back.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[x_kube(validation = Rule::new("self.kind != 'Rollout'").message("only a Deployment, StatefulSet or DaemonSet can be protected"))]
 pub struct ProtectedWorkload {
@@ -30,7 +30,7 @@ pub struct ProtectedWorkload {
     pub releases: bool,
 
     /// Sources that pods use directly, such as configmap/flags or secret/token, or all. Their
-    /// changes restart nothing, and are not taken back. Certificates stay live by default.
+    /// changes restart nothing, and are not rolled back. Certificates stay live by default.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(max = 263), regex(pattern = SOURCE_PATTERN)), extend("x-kubernetes-list-type" = "set"))]
     pub live: Vec<String>,

@@ -32,7 +32,7 @@ pub struct Options {
     namespace: Vec<String>,
 
     /// Annotate pods without a sidecar after each publication, so that kubelet updates their plain
-    /// volumes at once. Applies to pods of spec.selector that mount the published Secret (head),
+    /// volumes at once. Applies to pods of spec.selector that mount the published Secret,
     /// and requires the right to patch pods.
     #[arg(long, env = "QUORATE_REFRESH_VOLUMES")]
     pub refresh_volumes: bool,

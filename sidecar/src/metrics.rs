@@ -80,9 +80,10 @@ impl Default for Metrics {
             "Revision of the pod's files",
             Family::clone(&revision),
         );
-        let help = "1 if the last quorum read of the published Secret is older than spec.freshness.maxAge, else 0";
+        let help = "1 if the last consistent read of the published Secret is older than spec.freshness.maxAge, else 0";
         registry.register("stale", help, Family::clone(&stale));
-        let help = "Time since the last successful quorum read of the published Secret was sent";
+        let help =
+            "Time since the last successful consistent read of the published Secret was sent";
         registry.register_with_unit("age", help, Unit::Seconds, Family::clone(&age));
         let locks_lost = Counter::default();
         let help = "Locks that the pod lost while it held them";

@@ -15,7 +15,7 @@ use crate::{
     hooks::reload_hook::{Action, ReloadHook, ReloadHooks},
 };
 
-/// Mirrors the published Secrets (heads) of DistributedConfigs into files. Connects to the API
+/// Mirrors the published Secrets of DistributedConfigs into files. Connects to the API
 /// server of KUBECONFIG, or to that of its own cluster.
 #[derive(clap::Parser, Clone, Debug)]
 #[command(name = "quorate-sidecar", version, args_override_self = true)]
@@ -202,7 +202,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// The checks of one head must end well before /livez reports a stuck watch loop.
+    /// The checks of one revision must end well before /livez reports a stuck watch loop.
     const LONGEST_CHECK: Duration = Duration::from_secs(45);
     /// The time limit of a reload, unless the user sets one.
     pub(crate) const DEFAULT_RELOAD: Duration = Duration::from_secs(120);

@@ -82,7 +82,7 @@ chapter("an invalid change is held", async () => {
 
 chapter("a change that is voted down shows the check's output and the difference", async () => {
   await resize(0);
-  await reaches("Change taken back", "bad", ["Retry"]);
+  await reaches("Change rolled back", "bad", ["Retry"]);
   await shows(page, CHANGE, fact("Change"));
   await shows(page, /orders-\S+: rejected by the pre-publish check/, fact("Cause"));
   await shows(page, /The output of the check Container \S+ in pod \S+ <pool>: size must be/);
@@ -110,7 +110,7 @@ chapter("a rule holds a change until it is allowed, and its markup stays text", 
 chapter("Undo takes back the last change, and pins", async () => {
   await ask("Undo");
   await confirm(difference(50, 20));
-  await reaches("Change taken back", "bad", ["Unpin"]);
+  await reaches("Change rolled back", "bad", ["Unpin"]);
   await shows(page, /Revision 4 is published, with the files of 1/, ".tabs");
   await shows(page, difference(20, 50), ".file");
 });
@@ -142,7 +142,7 @@ chapter("a user who may not read the files can still act", async () => {
   await visit(await shop.dashboard("--as=editor"));
   await ask("Abort");
   await confirm(/^The difference is not shown: .*secrets/);
-  await shows(page, /^Change taken back$/, ".title .phase");
+  await shows(page, /^Change rolled back$/, ".title .phase");
 });
 
 chapter("without a health gate, a change that crashes the pods is failing", async () => {

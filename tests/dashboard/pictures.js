@@ -24,7 +24,7 @@ async function take(name, route, text, { colorScheme = "light", click, ...size }
 }
 
 const checkout = "configs/shop/checkout";
-await take("configs", "configs", /taken back.*Trying/, { height: 680 });
+await take("configs", "configs", /rolled back.*Trying/, { height: 680 });
 await take("trying", "configs/shop/api", /left.*Changes/, { height: 400 });
 await take("halted", "configs/shop/web", /exhausted.*leak/, { height: 746 });
 await take("taken-back", "configs/shop/search", /positive.*size: 0/, {

@@ -87,7 +87,7 @@ test("a change of a ConfigMap bakes, and buttons take it back and try it again",
   await shows(page, /^\d+m.* of 5m left$/, fact("Bake time"));
   await shows(page, /POOL_SIZE changed .*-16 .*\+0/, ".file");
   await act("Undo", /POOL_SIZE changed .*-0 .*\+16/);
-  await state(/taken back/);
+  await state(/rolled back/);
   await shows(page, /POOL_SIZE changed .*-16 .*\+0/, ".file");
   await act("Retry", /POOL_SIZE changed .*-16 .*\+0/);
   await state(/Trying/);

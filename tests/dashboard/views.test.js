@@ -62,7 +62,7 @@ chapter("a canary that a pod rejects turns back", async () => {
   await change({ pool: { size: 0 } });
   await shows(
     page,
-    /Change taken back.*- size: 16 \+ size: 0 .*1 rejected 3 applied.*rejected revision 2 .*pre-publish check/,
+    /Change rolled back.*- size: 16 \+ size: 0 .*1 rejected 3 applied.*rejected revision 2 .*pre-publish check/,
   );
   assert.equal(await page.locator(".dots .rejected[title*='exit status: 1']").count(), 1);
   await audit(page);
@@ -99,7 +99,7 @@ chapter("a canary bakes, and a failing gate turns it back", async () => {
   await shows(page, /2 canary 2 applied.*Passed 0.004 max 0.01/);
   await audit(page);
   metrics["job:http_errors:ratio5m"] = 0.07;
-  await shows(page, /Change taken back .*gate errors.* 4 applied .*Failed .* 0.07 max 0.01/);
+  await shows(page, /Change rolled back .*gate errors.* 4 applied .*Failed .* 0.07 max 0.01/);
   await shows(page, /^\d 33% of pods bake 10m Failed here$/, "ol li.bad");
   metrics["job:http_errors:ratio5m"] = 0.004;
   await act("Retry", /revision 3 is rolled out again/, /- size: 16 \+ size: 32/);
@@ -153,7 +153,7 @@ chapter("a confirmation does not pass to another candidate", async () => {
   assert(!(await shop.config("checkout")).metadata.annotations["quorate.io/promote"]);
   await click("Cancel");
   await act("Abort", /Revision 5.* aborted/, /- size: 48 \+ size: 16/);
-  await state(/Change taken back/);
+  await state(/Change rolled back/);
 });
 
 chapter("history has diffs and authors, and rolls back", async () => {
@@ -174,7 +174,7 @@ chapter("history has diffs and authors, and rolls back", async () => {
   await audit(page);
   await page.getByRole("button", { name: /^Revision 1 / }).click();
   await act("Roll back to 1", /Pinned to revision 1/, /- size: 48 \+ size: 16/);
-  await shows(page, /Change taken back.*restores revision 1/);
+  await shows(page, /Change rolled back.*restores revision 1/);
   await act("Unpin", /No longer pinned/, /- size: 16 \+ size: 48/);
   await state(/Trying a change/);
 });

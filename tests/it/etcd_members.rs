@@ -236,7 +236,7 @@ async fn published(secrets: &Api<Secret>, heads: &VersionRecorder<Secret>, last:
                     .get(&seen.revision)
                     .is_none_or(|logged| logged.hash != seen.hash)
             {
-                return Err(format!("revision {} is not in the log", seen.revision));
+                return Err(format!("revision {} is not in the history", seen.revision));
             }
             revisions.push(seen.revision);
         }

@@ -166,7 +166,7 @@ async fn no_pod_reads_a_revision_that_a_majority_rejects() {
     env.apply(&env.config("web", &spec("bad", "strategy: Quorum")));
     let message = env.reason("web", "RolledBack").await;
     assert!(
-        message.contains("was taken back") && message.contains("pods rejected it"),
+        message.contains("was rolled back") && message.contains("pods rejected it"),
         "{message}"
     );
     let head = env.get("secret", "web.quorate");
@@ -318,7 +318,7 @@ async fn rejections_roll_an_immediate_rollout_back() {
     env.apply(&env.config("web", &spec("bad", "strategy: Immediate")));
     let message = env.reason("web", "RolledBack").await;
     assert!(
-        message.contains("(dcfg/web) was taken back") && message.contains("pods rejected it"),
+        message.contains("(dcfg/web) was rolled back") && message.contains("pods rejected it"),
         "{message}"
     );
     let config = env.get("dcfg", "web");

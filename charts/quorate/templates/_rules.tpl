@@ -8,7 +8,7 @@
 - apiGroups: [quorate.io]
   resources: [configreplicas]
   verbs: [delete]
-# Reads a config by quorum when its watch may lag.
+# Reads a config with a consistent read when its watch may lag.
 - apiGroups: [quorate.io]
   resources: [distributedconfigs]
   verbs: [get]

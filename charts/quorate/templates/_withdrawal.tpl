@@ -38,7 +38,7 @@ the operator's Service says whether protection is on, or names the last such Job
 {{- if and $hasFailed (eq $kind "Deployment") $workload.spec.minReadySeconds }} its halted release now goes on.
 {{- else if eq .reason "PodsFailing" }} its pods were failing.
 {{- else if $hasFailed }} its next pods get the release that has failed.
-{{- else }} its next pods get the change that Quorate had taken back or held.
+{{- else }} its next pods get the change that Quorate had rolled back or held.
 {{- end }}
 {{- end }}
 {{- end }}

@@ -56,7 +56,7 @@ spec:
         summary: {{ `Config {{ $labels.namespace }}/{{ $labels.name }} is not ready` }}
         description: {{ `Its latest change is not published, or fails in its pods. kubectl -n {{ $labels.namespace }} get dcfg {{ $labels.name }} -o wide shows why.` }}
         runbook_url: {{ .runbookURL }}#quorateconfignotready
-    # While a change is held or taken back, no pod has it, so unhealthy pods are a second failure.
+    # While a change is held or rolled back, no pod has it, so unhealthy pods are a second failure.
     - alert: QuoratePodsUnhealthy
       expr: >-
         max by (namespace, name) (quorate_operator_config_pods{state="unhealthy"}) > 0
@@ -134,7 +134,7 @@ spec:
       for: 3m
       labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
       annotations:
-        summary: {{ print `{{ if eq $labels.state "Halted" }}Release halted{{ else if eq $labels.state "TakenBack" }}Change taken back{{ else }}Change held{{ end }}: ` $workload | quote }}
+        summary: {{ print `{{ if eq $labels.state "Halted" }}Release halted{{ else if eq $labels.state "TakenBack" }}Change rolled back{{ else }}Change held{{ end }}: ` $workload | quote }}
         description: {{ print `The workload does not run what was deployed. ` $status | quote }}
         runbook_url: {{ .runbookURL }}#quoratechangestopped
     - alert: QuorateWorkloadAtRisk

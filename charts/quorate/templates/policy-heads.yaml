@@ -1,5 +1,5 @@
 {{- if .Values.policies.heads.enabled }}
-# Only the operator writes heads, candidates and log entries (Secrets of the types quorate.io/…).
+# Only the operator writes heads, candidates and history entries (Secrets of the types quorate.io/…).
 # Otherwise everybody who may write Secrets could change or delete the files that pods read.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -34,7 +34,7 @@ impl Subject {
                 "the pin is removed, and the pods get the present ConfigMaps and Secrets".into()
             }
             (Action::Halt, Some(way_back)) => {
-                format!("{subject} is halted; Quorate cannot take a pod spec back, so {way_back}")
+                format!("{subject} is halted; Quorate cannot roll a pod spec back, so {way_back}")
             }
             (Action::Halt, None) => format!("{subject} is halted"),
             (Action::Undo, _) => {
@@ -44,7 +44,7 @@ impl Subject {
                 let sources: Vec<_> = sources.map(ToString::to_string).collect();
                 let sources = Some(sources.join(", ")).filter(|names| !names.is_empty());
                 format!(
-                    "the last change of {} is taken back, and the next one is tried as usual; {} brings it back",
+                    "the last change of {} is rolled back, and the next one is tried as usual; {} brings it back",
                     sources.as_deref().unwrap_or("the ConfigMaps and Secrets"),
                     self.command("retry")
                 )
@@ -65,7 +65,7 @@ impl Subject {
                     self.command("promote --force")
                 )),
                 Action::Undo => Some(format!(
-                    "{} takes the last change of a source back",
+                    "{} rolls the last change of a source back",
                     self.command("undo")
                 )),
                 Action::Allow | Action::Halt | Action::Unpin => None,
@@ -109,12 +109,12 @@ impl Subject {
                     ""
                 };
                 let reason = format!(
-                    "{subject} {stays}has changed the pod spec, which Quorate cannot take back"
+                    "{subject} {stays}has changed the pod spec, which Quorate cannot roll back"
                 );
                 self.refusal_with(
                     Exit::Failed,
                     &reason,
-                    Some(format!("to take it back, {way_back}")),
+                    Some(format!("to roll it back, {way_back}")),
                 )
             }
             None if has_reached_no_pod => {
@@ -147,7 +147,7 @@ pub fn effect(config: &DistributedConfig, action: Action, of_config: String) -> 
         (Some(subject), _) if subject.workload.is_some() => subject.effect(action),
         (Some(subject), Action::Allow) => format!("{} is allowed", subject.subject()),
         (Some(subject), Action::Undo) => format!(
-            "{} is taken back, if there are good files to go back to",
+            "{} is rolled back, if there are good files to go back to",
             subject.subject()
         ),
         _ => of_config,

@@ -170,7 +170,7 @@ pub(super) fn line(screen: &Screen, status: &StatusView) -> String {
     let users = account
         .users
         .as_ref()
-        .map(|users| format!(" Users: {}.", users.message));
+        .map(|users| format!(" Dependent configs: {}.", users.message));
     format!(
         "{word}: {message}. {}{}",
         sentence(&account.serving),
@@ -193,7 +193,7 @@ fn remark(screen: &Screen, exit: Option<Exit>, printer: Printer) -> Option<Strin
                 && let Some(user) = rejecting =>
         {
             Some(format!(
-                "{title}: a user has rejected the published files; `kubectl quorate status {} -n {}` says why",
+                "{title}: a dependent config has rejected the published files; `kubectl quorate status {} -n {}` says why",
                 user.name, user.namespace
             ))
         }

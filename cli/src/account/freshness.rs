@@ -50,7 +50,7 @@ pub async fn warn_of_stopped_operator(cluster: &Cluster, namespaces: &[&str]) ->
     namespaces.first()?;
     let operators = operators(cluster).await.ok()?;
     if operators.is_empty() && has_had_the_chart(cluster).await {
-        let reason = "Quorate has been uninstalled, so its last account is stale";
+        let reason = "Quorate has been uninstalled, so its last status is stale";
         note(&format!("warning: {reason}"));
         return Some(reason.to_owned());
     }

@@ -11,6 +11,9 @@ const LINES: usize = 23;
 /// The columns of a label.
 const INDENT: usize = 9;
 
+/// A cause ends with the program's own words, which say more than a diff or a list of pods.
+const LEAD: usize = 4;
+
 /// The columns of a quoted line.
 pub const QUOTE_COLUMNS: usize = COLUMNS - INDENT - 2;
 
@@ -22,6 +25,8 @@ pub type Line = (String, Option<Tone>);
 pub enum Keep {
     All,
     Start,
+    /// The start, with [`LEAD`] lines more than other parts keep.
+    More,
     End,
 }
 
@@ -77,8 +82,14 @@ impl Part {
         match self.keep {
             _ if line.starts_with("`kubectl ") => usize::MAX,
             Keep::All => usize::MAX,
-            Keep::Start | Keep::End => COLUMNS - self.label.map_or(0, |_| INDENT),
+            Keep::Start | Keep::More | Keep::End => COLUMNS - self.label.map_or(0, |_| INDENT),
         }
+    }
+
+    /// The part with the most of these lines is shortened first.
+    fn spare_lines(&self) -> usize {
+        let lead = if self.keep == Keep::More { LEAD } else { 0 };
+        self.lines.len().saturating_sub(lead)
     }
 
     fn is_too_wide(&self) -> bool {
@@ -121,7 +132,7 @@ pub fn fit(style: Style, mut parts: Vec<Part>) -> String {
         parts.push(Part::plain([hint]).keeping(Keep::All));
         for _ in LINES..height(&parts) {
             let flexible = parts.iter_mut().filter(|part| part.keep != Keep::All);
-            match flexible.max_by_key(|part| part.lines.len()) {
+            match flexible.max_by_key(|part| (part.spare_lines(), part.lines.len())) {
                 Some(longest) if longest.keep == Keep::End && !longest.lines.is_empty() => {
                     longest.lines.remove(0);
                 }
@@ -225,6 +236,18 @@ mod tests {
         );
         let text = fit(Style::default(), vec![Part::prose("Cause", [cause])]);
         assert!(text.contains("size is 0") && !text.contains('…'), "{text}");
+    }
+
+    #[test]
+    fn other_parts_give_way_before_the_end_of_a_cause() {
+        let cause = format!("{}size is 0", "while reading the file ".repeat(34));
+        for (keep, is_whole) in [(Keep::More, true), (Keep::Start, false)] {
+            let lines = || vec![("x".to_owned(), None); 9];
+            let cause = Part::prose("Cause", [cause.clone()]).keeping(keep);
+            let parts = vec![Part::quoted(lines()), cause, Part::plain(lines())];
+            let text = fit(Style::default(), parts);
+            assert_eq!(text.contains("size is 0"), is_whole, "{text}");
+        }
     }
 
     #[test]

@@ -71,10 +71,10 @@ impl Screen {
         screen.status.outcome = goal.outcome(config);
         screen.lagging_users = match (Goal::Delivered.outcome(config), screen.status.outcome) {
             (ConfigOutcome::Ready, ConfigOutcome::Failed) => {
-                Some("a user has rejected the published files")
+                Some("a dependent config has rejected the published files")
             }
             (ConfigOutcome::Ready, ConfigOutcome::InProgress) => {
-                Some("users have yet to take the published files")
+                Some("dependent configs have yet to take the published files")
             }
             _ => None,
         };
@@ -148,6 +148,8 @@ impl Screen {
             .filter(|_| self.subject.workload.is_none() || style.wide);
         let configs =
             (account.configs.iter()).map(|config| format!("{}: {}", config.name, config.message));
+        let dependents = (account.users.as_ref())
+            .map(|users| format!("of the dependent configs, {}", users.message));
         // Only the operator knows whether a state goes on by itself.
         let next = next_step(account, reverted).filter(|_| self.status.subject.is_some());
         let changes = change.map(|change| self.changes(style, change, now));
@@ -155,7 +157,7 @@ impl Screen {
             Part::prose("Change", rollback),
             Part::prose(label, changes.into_iter().flatten()),
             Part::quoted(difference(style, &self.evidence.content.files)),
-            Part::prose("Cause", cause),
+            Part::prose("Cause", cause).keeping(Keep::More),
             Part::quoted(self.log(style)).keeping(Keep::End),
             Part::prose(
                 "Trial",
@@ -164,10 +166,7 @@ impl Screen {
                     .chain(trial::grounds(style, account, now)),
             ),
             Part::prose("Gate", gates.map(|gate| trial::gate(gate, now))),
-            Part::prose(
-                "Users",
-                account.users.as_ref().map(|users| users.message.clone()),
-            ),
+            Part::prose("Sharing", dependents),
             Part::prose("Next", next).keeping(Keep::All),
             Part::prose("Config", configs),
             Part::prose("Note", notes),

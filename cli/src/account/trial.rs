@@ -49,7 +49,7 @@ pub fn grounds(style: Style, account: &Account, now: Timestamp) -> Vec<String> {
         }
         .bar(done, 0, all);
         format!(
-            "{bar}the change passes if a new pod stays well for {}s",
+            "{bar}the change passes if a new pod stays healthy for {}s",
             bake.seconds
         )
     });

@@ -52,7 +52,7 @@ pub async fn run(target: ConfigTarget<'_>, options: &options::DiffArgs) -> Resul
         Side::Previous
     });
     if (options.from, options.to) == (None, None) && rejected(&config).is_some() {
-        note("the last change was taken back; `--to rejected` shows it");
+        note("the last change was rolled back; `--to rejected` shows it");
     }
     let difference = between(cluster, &config, from, to).await?;
     printer.print(&difference, |style| text(style, &difference))?;
@@ -117,13 +117,13 @@ async fn read(
         .filter(|candidate| Some(candidate.revision) != rejected(config))
         .ok_or_else(|| gone("candidate: no rollout is in progress")),
         Side::Rejected => {
-            let revision = rejected(config).ok_or_else(|| gone("change that was taken back"))?;
+            let revision = rejected(config).ok_or_else(|| gone("change that was rolled back"))?;
             read_revision(cluster, config, revision).await
         }
         Side::Current => {
             revision_store::read(cluster, config, &names::head_name(&name), names::HEAD_TYPE)
                 .await?
-                .ok_or_else(|| gone("head: nothing is published yet"))
+                .ok_or_else(|| gone("published Secret: nothing is published yet"))
         }
         Side::Previous => {
             let current = before.or_else(|| config.status.as_ref()?.revision);

@@ -203,7 +203,7 @@ fn unreceived_change(config: &DistributedConfig) -> Option<String> {
     matches!(change.outcome, ChangeOutcome::Held | ChangeOutcome::Waiting).then(|| {
         format!(
             "nothing was changed, because {} has reached no pod: revert it where it was made, or \
-             take the change before it back with {}",
+             roll back the change before it with {}",
             change.subject(),
             subject.command("rollback")
         )
@@ -227,7 +227,7 @@ pub(super) fn undo_intent(seen: &DistributedConfig) -> Result<Intent> {
         status.hash.unwrap_or_default()
     );
     let effect = format!(
-        "the last change is taken back, and the next one is tried as usual; `kubectl quorate retry {}` brings it back",
+        "the last change is rolled back, and the next one is tried as usual; `kubectl quorate retry {}` brings it back",
         seen.name_any()
     );
     let effect = account::commands::effect(seen, WorkloadAction::Undo, effect);

@@ -156,8 +156,8 @@ async fn until_reached(
         };
         if matches!(goal, Goal::Delivered | Goal::Shared) && exit == Exit::Ok {
             let unreached = unreached_users(&config).filter(|_| goal == Goal::Shared);
-            let unreached =
-                unreached.map(|names| format!("users without `file` were not awaited: {names}"));
+            let unreached = unreached
+                .map(|names| format!("dependent configs without `file` were not awaited: {names}"));
             for warning in [held_sources(&config), without_readers(&config), unreached]
                 .iter()
                 .flatten()

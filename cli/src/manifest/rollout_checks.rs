@@ -20,7 +20,7 @@ pub fn of(object: &Object, config: &DistributedConfig, beside: &[&Template<'_>])
     if has_restarts && !spec.selects_pods() {
         warn(
             &["spec", "restart"],
-            "restarted pods do not report, so only spec.selector lets their crashes take a change back: add one",
+            "restarted pods do not report, so only spec.selector lets their crashes roll a change back: add one",
         );
     }
     if let Some(rollout) = &spec.rollout {

@@ -226,7 +226,7 @@ pub struct LockPruneArgs {
 /// The commands of `counter`.
 #[derive(Subcommand, Clone, Debug)]
 pub enum CounterCommand {
-    /// Print the value, by a quorum read.
+    /// Print the value, by a consistent read.
     Get(CounterArgs),
     /// Add to the counter, exactly once, and print the new value.
     Add(CounterAddArgs),

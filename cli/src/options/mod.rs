@@ -80,7 +80,7 @@ pub enum Color {
 /// The commands.
 #[derive(Subcommand, Clone, Debug)]
 pub enum Command {
-    /// Show whether workloads and configs are well, what has changed, and what to do.
+    /// Show whether workloads and configs are healthy, what has changed, and what to do.
     Status(StatusArgs),
     /// Follow a change to its end: exit code 0 if it runs, and 3 if it was stopped.
     Watch(WatchArgs),
@@ -94,15 +94,15 @@ pub enum Command {
     Dashboard(DashboardArgs),
     /// Go back to the content of an earlier revision, and stay there until unpin.
     Rollback(RollbackArgs),
-    /// Take back the last change of content, but no pod spec. A config is then pinned.
+    /// Roll back the last change of content, but no pod spec. A config is then pinned.
     Undo(UndoArgs),
     /// Return to the current content after a rollback or an undo.
     Unpin(ConfigFollowArgs),
     /// Skip the remaining steps of a Canary rollout, or with --force a whole trial.
     Promote(PromoteArgs),
-    /// Stop the change that is being tried: take its content back, or halt its release.
+    /// Stop the change that is being tried: roll its content back, or halt its release.
     Abort(ConfigFollowArgs),
-    /// Try a change again that was halted or taken back, or that pods fell back from.
+    /// Try a change again that was halted or rolled back, or that pods fell back from.
     Retry(ConfigFollowArgs),
     /// Let a held change pass, which breaks a transition rule or looks like an accident.
     Allow(ConfigArgs),
@@ -331,7 +331,7 @@ pub enum Side {
     Previous,
     /// The revision that a rollout proposes.
     Candidate,
-    /// The revision that was taken back.
+    /// The revision that was rolled back.
     Rejected,
     /// A revision by its number.
     Revision(i64),

@@ -7,7 +7,7 @@ use quorate_crds::names::ACCEPTED_CONDITION;
 use serde_json::{Value, json};
 
 const FLUX: &str = include_str!("../../../docs/examples/flux-health-workloads.yaml");
-const MESSAGE: &str = "the change of configmap/web was taken back";
+const MESSAGE: &str = "the change of configmap/web was rolled back";
 const KINDS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 
 /// A change of a workload that is well, and what the built-in checks of Argo CD and Flux then say.

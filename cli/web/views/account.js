@@ -166,7 +166,7 @@ const USER_STATES = {
   Unreached: "Without configRef.file, and beyond the reach of a rollback",
 };
 
-/** The configs that use this one, beginning with those that have rejected its files. */
+/** The configs that depend on this one, beginning with those that have rejected its files. */
 function Users({ names, ...counts }) {
   const link = ({ namespace, name }, index) =>
     html`${index > 0 && ", "}<a href="#/configs/${namespace}/${name}">${namespace}/${name}</a>`;

@@ -30,7 +30,7 @@ pub struct FilesFrom {
     pub mode: Option<i32>,
 
     /// Whether these files suit any content of the other sources, as a renewed certificate does.
-    /// They then reach the pods while other changes are invalid, held, taken back or behind a pin.
+    /// They then reach the pods while other changes are invalid, held, rolled back or behind a pin.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub independent: bool,
 }

@@ -77,7 +77,7 @@ pub(super) fn problems(request: &Request<'_>) -> Vec<InjectionProblem> {
         is_windows(request.spec).then(|| {
             InjectionProblem::of_spec(
                 "pods on Windows are not supported: remove the label quorate.io/inject, and mount \
-                 the published Secret (head) CONFIG.quorate as a volume",
+                 the published Secret CONFIG.quorate as a volume",
             )
         }),
     ];

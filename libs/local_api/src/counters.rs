@@ -148,7 +148,7 @@ pub fn routes<B: Backend>() -> [Route<B>; 4] {
         Route::new(
             ("get", "/v1/counters/{name}"),
             "getCounter",
-            "Get a counter's value, by a quorum read",
+            "Get a counter's value, by a consistent read",
             get(get_counter::<B>),
         )
         .returns::<CounterValue>(200, "The value")

@@ -265,7 +265,7 @@ fn routes_of<B: Backend>(names: &Names) -> [Route<B>; 6] {
         Route::new(
             ("get", names.lock),
             get_id,
-            "Get the holders of a lock, by a quorum read",
+            "Get the holders of a lock, by a consistent read",
             get(get_lock::<B>),
         )
         .returns::<LockStatus>(200, "The lock; a lock that was never held is free")

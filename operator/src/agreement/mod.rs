@@ -496,7 +496,7 @@ pub async fn catch_up(operator: &Operator, config: &DistributedConfig) {
             }
         }
         Err(error) => {
-            tracing::warn!(config = %key, %error, "this cluster's copy of the agreed log is incomplete");
+            tracing::warn!(config = %key, %error, "this cluster's copy of the agreed history is incomplete");
         }
     }
 }

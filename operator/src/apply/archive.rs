@@ -62,7 +62,7 @@ pub(super) async fn append(
             LogError::Api(_) => Reason::RequestFailed,
         },
         message: format!(
-            "revision {} is not in the log: {error}; retrying",
+            "revision {} is not in the history: {error}; retrying",
             head.revision
         ),
     });

@@ -31,7 +31,7 @@ pub use report::{emit_events, write_event, write_status};
 #[derive(Debug, thiserror::Error)]
 pub enum ApplyError {
     /// Another writer changed the head.
-    #[error("the head was changed by another writer")]
+    #[error("the published Secret was changed by another writer")]
     Conflict,
     /// The candidate or a log entry could not be read.
     #[error(transparent)]
@@ -343,7 +343,7 @@ pub async fn prune(
         };
         if let Err(error) = revisions::log::delete(client, &key, revision, &entry.uid).await {
             // The next run tries again.
-            tracing::warn!(config = %key, revision, %error, "an old log entry could not be deleted; retrying in the next run");
+            tracing::warn!(config = %key, revision, %error, "an old history entry could not be deleted; retrying in the next run");
             return;
         }
         store.entry_deleted(&key, revision, &entry.uid);

@@ -55,7 +55,7 @@ pub(super) async fn publish(
     if let Some(error) = unsupported(&config.name_any(), &snapshot) {
         return Err(error);
     }
-    attempt.step("writing the log and events");
+    attempt.step("writing the history and events");
     Box::pin(archive_published(operator, config, &mut snapshot)).await?;
     // These events come before the next step, which may replace the state they are derived from.
     let last_account = store.account(&Key::of(&**config));

@@ -86,7 +86,7 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
         match Box::pin(pins::confirm_retained(operator, &config, &run.snapshot)).await {
             Ok(retained) => apply::prune(operator, &config, &run.snapshot, &retained).await,
             Err(error) => {
-                tracing::warn!(config = %key, %error, "old log entries stay for now");
+                tracing::warn!(config = %key, %error, "old history entries stay for now");
             }
         }
     }

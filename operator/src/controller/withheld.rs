@@ -46,7 +46,7 @@ pub(super) async fn run(operator: &Operator, key: &Key) -> Result<Option<Duratio
     let Some(status) = status::withheld(old, &withheld, store.budget(), Timestamp::now()) else {
         return Ok(None);
     };
-    tracing::warn!(config = %key, reason = ?withheld.reason, "a config is not read; its head stays unchanged");
+    tracing::warn!(config = %key, reason = ?withheld.reason, "a config is not read; its published Secret stays unchanged");
     // The API server takes nothing but the status from this.
     let object = json!({
         "apiVersion": DistributedConfig::api_version(&()), "kind": DistributedConfig::kind(&()),

@@ -73,7 +73,7 @@ fn exposure(workload: &ObservedWorkload) -> Option<&'static str> {
     } else if verdict.failed_template.is_some() {
         "the next pods get the release that has failed, because protection has ended. Correct it, or roll it back"
     } else {
-        "the next pods get the change that was taken back or held, because protection has ended. Correct the ConfigMaps and Secrets"
+        "the next pods get the change that was rolled back or held, because protection has ended. Correct the ConfigMaps and Secrets"
     })
 }
 

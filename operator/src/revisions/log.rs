@@ -34,7 +34,7 @@ pub enum LogError {
     #[error(transparent)]
     Api(#[from] ApiError),
     /// Another object has the entry's name.
-    #[error("Secret {name} is not the log entry of this revision: delete or rename it")]
+    #[error("Secret {name} is not the history entry of this revision: delete or rename it")]
     Taken {
         /// The object's namespace and name.
         name: String,
@@ -65,11 +65,11 @@ pub async fn list_many(
     let (params, name) = match configs {
         [config] => (
             selection(Some(config)),
-            format!("list the log of {}", Key::of(*config)),
+            format!("list the history of {}", Key::of(*config)),
         ),
         _ => (
             selection(None),
-            format!("list the logs of namespace {namespace}"),
+            format!("list the histories of namespace {namespace}"),
         ),
     };
     let places: HashMap<String, usize> = configs
@@ -103,7 +103,7 @@ pub async fn list_many(
         if !entries.is_empty()
             && let Err(error) = Box::pin(adopt(client, config, &entries)).await
         {
-            tracing::warn!(config = %Key::of(*config), %error, "restored log entries have no owner yet");
+            tracing::warn!(config = %Key::of(*config), %error, "restored history entries have no owner yet");
         }
     }
     Ok(logs)

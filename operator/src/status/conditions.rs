@@ -155,7 +155,7 @@ fn blocked(reason: &BlockReason) -> ConditionSet {
         BlockReason::AwaitingArchive(revision) => reconciling(
             Reason::AwaitingArchive,
             format!(
-                "new content waits until revision {revision} is in the log, so that it can be \
+                "new content waits until revision {revision} is in the history, so that it can be \
                  restored; the condition Archived has the cause"
             ),
         ),

@@ -111,7 +111,7 @@ impl DeliveryInputs {
         } else if self.delivery.checks.patience().is_some() {
             "waits for the checks of running pods"
         } else {
-            "waits for the log, spec.access or an output, or the config is paused or rejected"
+            "waits for the history, spec.access or an output, or the config is paused or rejected"
         };
         let unfinished = [
             (

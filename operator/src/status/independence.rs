@@ -206,7 +206,7 @@ impl Independence {
                 ValueState::Held(why) => format!("is held back from the pods: {why}"),
                 ValueState::Rejected(rollback) if Some(rollback.revision) != shown => {
                     let reason = rollbacks::explain(head, rollback);
-                    format!("was taken back (revision {}): {reason}", rollback.revision)
+                    format!("was rolled back (revision {}): {reason}", rollback.revision)
                 }
                 ValueState::Undone => {
                     "was undone, and stays back until it is rewritten or the pin ends".to_owned()

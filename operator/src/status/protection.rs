@@ -229,7 +229,7 @@ pub fn refusal_event(
         .as_ref()
         .map(|of| of.reference().to_string());
     let note = format!(
-        "the change was taken back from {}, and is still in this object: {}",
+        "the change was rolled back from {}, and is still in this object: {}",
         workload.unwrap_or_default(),
         rollbacks::explain(head, entry)
     );

@@ -12,7 +12,7 @@ pub(super) fn next_try(head: &Head, rollback: &RolledBack) -> Option<String> {
         return None;
     }
     if rejected.standing == ContentStanding::Withdrawn {
-        return Some("it is tried once more when they are well".to_owned());
+        return Some("it is tried once more when they are healthy".to_owned());
     }
     let pause = rejected.retry_at?.as_second() - rejected.rollback.at.as_second();
     let why = match rejected.cause {
@@ -72,6 +72,7 @@ mod tests {
     fn the_next_try_is_named_once_and_follows_the_record() {
         let (at, later) = (Timestamp::UNIX_EPOCH, Some("1970-01-01T00:05:00Z"));
         let stored = "why; it is tried once more when they are well";
+        let explained = "why; it is tried once more when they are healthy";
         for (reason, standing, retry_at, expected) in [
             ("why", "Final", None, "why"),
             (
@@ -80,7 +81,7 @@ mod tests {
                 later,
                 "why; the change is tried again after 5 min",
             ),
-            ("why", "Withdrawn", None, stored),
+            ("why", "Withdrawn", None, explained),
             (stored, "Withdrawn", None, stored),
         ] {
             let entry = json!({"revision": 2, "hash": "sha256:1", "reason": reason, "at": at});

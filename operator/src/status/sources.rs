@@ -41,7 +41,7 @@ impl LackingSource {
     /// Says why the pods lack the change, unless the reason is one of the whole config.
     pub(super) fn reason(&self) -> Option<String> {
         let reason = match self.hold.as_ref()? {
-            Hold::Rejected => "it was taken back",
+            Hold::Rejected => "it was rolled back",
             Hold::FirstPods => "the present pods must first show that they work",
             Hold::NoWayBack => {
                 "it would end a serving pod, and no content is known to work that Quorate \

@@ -58,7 +58,7 @@ async fn an_outage_leaves_no_gap_in_the_log() {
     shop.set(2).await;
     shop.set(3).await;
     assert_eq!(shop.published(), "r2 x: 2");
-    shop.shows("Ready", "waits until revision 2 is in the log");
+    shop.shows("Ready", "waits until revision 2 is in the history");
 
     shop.api.inject_faults(|_| None);
     pass(2).await;

@@ -121,7 +121,7 @@ async fn a_webhook_hears_of_each_rollback_hold_and_recovery_once() {
         let end = "pods have rejected it. `kubectl quorate status web -n shop` shows the rest.";
         assert!(told.ends_with(end) && !told.contains("hunter2"), "{told}");
         assert!(
-            told.starts_with("RolledBack Quorate: shop/web: the change of /x in layer a (dcfg/web) was taken back"),
+            told.starts_with("RolledBack Quorate: shop/web: the change of /x in layer a (dcfg/web) was rolled back"),
             "{told}"
         );
         drop(operator);

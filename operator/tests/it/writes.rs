@@ -231,7 +231,7 @@ async fn an_existing_log_entry_is_compared_not_replaced() {
     run(&server.operator(&[]), &key()).await.unwrap();
     assert_eq!(
         status(&server)["conditions"][3]["message"],
-        "revision 1 is not in the log: Secret shop/web.quorate-r1 is not the log entry of this revision: delete or rename it; retrying"
+        "revision 1 is not in the history: Secret shop/web.quorate-r1 is not the history entry of this revision: delete or rename it; retrying"
     );
 }
 

@@ -106,7 +106,7 @@ async fn read_bounded(
         return Ok((file, age));
     }
     let detail = format!(
-        "config {name}: the quorum read took {} ms, longer than maxAge: raise maxAge",
+        "config {name}: the consistent read took {} ms, longer than maxAge: raise maxAge",
         age.as_millis()
     );
     Err(Problem::unavailable(detail))

@@ -15,14 +15,14 @@ pub enum CandidateError {
     #[error("it is not of type {}", names::CANDIDATE_TYPE)]
     Type,
     /// The Secret was created for another proposal.
-    #[error("it is not the candidate that the head names: its uid is not {0}")]
+    #[error("it is not the candidate that the published Secret names: its uid is not {0}")]
     Uid(String),
     /// The Secret is damaged.
     #[error(transparent)]
     Damaged(#[from] HeadError),
     /// The Secret has other content.
     #[error(
-        "it is revision {revision} with {hash}, but the head names revision {} with {}",
+        "it is revision {revision} with {hash}, but the published Secret names revision {} with {}",
         proposal.revision,
         proposal.hash
     )]

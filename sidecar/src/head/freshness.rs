@@ -9,7 +9,7 @@ use quorate_crds::{Freshness, OnStale, Span};
 /// `ConfigReplica` does not change while the pod stays stale.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "no quorum read of the published Secret succeeded within {max_age} (spec.freshness.maxAge); the \
+    "no consistent read of the published Secret succeeded within {max_age} (spec.freshness.maxAge); the \
      files stay as they are"
 )]
 pub struct Stale {

@@ -20,7 +20,7 @@ pub enum HeadUnknown {
     #[error("Secret {0} does not exist")]
     Missing(String),
     /// The Secret is not a head, or is damaged.
-    #[error("Secret {0} is not a valid head")]
+    #[error("Secret {0} is not a valid published Secret")]
     Invalid(String),
     /// The quorum read failed.
     #[error("{0}")]

@@ -615,7 +615,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         self.shared.metrics.error(Category::Content);
         let name = self.secrets.with_namespace(&self.secret_name());
         self.set_problem(&format!(
-            "Secret {name} is not a valid head: {reason}; the files stay as they are"
+            "Secret {name} is not a valid published Secret: {reason}; the files stay as they are"
         ));
         None
     }

@@ -104,7 +104,7 @@ async fn a_strong_read_returns_the_heads_content() {
     assert_eq!(
         server.calls("list secrets"),
         before + 1,
-        "it is a quorum read"
+        "it is a consistent read"
     );
     // A strong read never returns old content after the head has changed, whatever the watch does.
     for revision in 5..30 {
@@ -172,7 +172,7 @@ async fn a_bounded_read_refreshes_old_files() {
     assert_eq!(
         server.calls("list secrets"),
         before,
-        "no quorum read is needed"
+        "no consistent read is needed"
     );
     let response = read(&local, "consistency=bounded&maxAge=5").await.is(200);
     assert_eq!(
@@ -259,7 +259,7 @@ async fn a_missing_or_forged_head_fails_strong_reads() {
     server.put_secret(forged);
     let forged = read(&local, "consistency=strong").await.is(503);
     assert!(
-        forged.detail().contains("not a valid head"),
+        forged.detail().contains("not a valid published Secret"),
         "{}",
         forged.json
     );

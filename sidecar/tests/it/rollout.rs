@@ -609,7 +609,7 @@ async fn a_replayed_head_does_not_end_a_canary() {
     // A stale API server replays revision 4, which the quorum read corrects.
     let lists = server.calls("list");
     server.replay(&old);
-    pod.wait_until("a quorum read", || server.calls("list") > lists)
+    pod.wait_until("a consistent read", || server.calls("list") > lists)
         .await;
     for _ in 0..100 {
         sleep(Duration::from_millis(50)).await;

@@ -91,7 +91,7 @@ async fn protect(cluster: &Cluster) -> Result<Value> {
 
 async fn take_a_change_back(cluster: &Cluster, old: &Value) -> Result<()> {
     println!(
-        "\n10. ConfigMap worker: THREADS=four. A bad change is tried by one pod, and taken back"
+        "\n10. ConfigMap worker: THREADS=four. A bad change is tried by one pod, and rolled back"
     );
     cluster.merge(
         &core("configmaps/worker"),

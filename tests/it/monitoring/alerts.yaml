@@ -145,7 +145,7 @@ tests:
     - exp_labels: {severity: warning, namespace: shop, name: deployment-web, kind: Deployment, workload: web, state: Halted}
       exp_annotations: {summary: "Release halted: Deployment shop/web"}
     - exp_labels: {severity: warning, namespace: bank, name: deployment-web, kind: Deployment, workload: web, state: TakenBack}
-      exp_annotations: {summary: "Change taken back: Deployment bank/web"}
+      exp_annotations: {summary: "Change rolled back: Deployment bank/web"}
     - exp_labels: {severity: warning, namespace: shop, name: statefulset-db, kind: StatefulSet, workload: db, state: Held}
       exp_annotations: {summary: "Change held: StatefulSet shop/db"}
 # A change that goes well is no alert, however long it takes.
@@ -283,7 +283,7 @@ tests:
     eval_time: 35m
     exp_alerts:
     - exp_labels: {severity: warning, namespace: shop, name: deployment-web, kind: Deployment, workload: web, state: TakenBack}
-      exp_annotations: {summary: "Change taken back: Deployment shop/web"}
+      exp_annotations: {summary: "Change rolled back: Deployment shop/web"}
 # A workload's alert hides neither a second failure nor one in another namespace.
 - interval: 1m
   input_series:

@@ -44,7 +44,7 @@ async fn undo_is_exact_and_its_pin_fails_a_later_deploy() {
     rotate(&env, "hunter2");
     settle(&env).ok();
     plugin(&env, "undo web --wait").says(0, "earlier values of a Secret");
-    settle(&env).says(0, "was taken back");
+    settle(&env).says(0, "was rolled back");
     plugin(&env, "unpin web --wait").ok();
     // The pods lack an invalid change, so there is nothing to take back.
     set(&env, "invalid");
@@ -91,7 +91,7 @@ async fn a_rejected_candidate_can_be_read_without_its_secrets() {
         ("diff web --to rejected", "+mode mistake"),
         ("diff web --to 3", "+mode mistake"),
         ("explain web", "\"first\""),
-        ("history web", "taken back"),
+        ("history web", "rolled back"),
     ] {
         let ran = plugin(&env, line);
         ran.says(0, part);

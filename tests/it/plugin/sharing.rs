@@ -79,7 +79,7 @@ async fn until_published(env: &TestEnv<'_>, password: &str) {
     });
     let file = arrived.await.unwrap();
     assert!(file.contains("x: 1"), "{file}");
-    plugin(env, "watch web").says(3, "taken back");
+    plugin(env, "watch web").says(3, "rolled back");
 }
 
 const LOGIN: &str = "{name: login, secretRef: {name: db}, independent: true}";

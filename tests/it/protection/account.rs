@@ -168,7 +168,7 @@ async fn a_rejected_source_names_its_other_readers_and_a_retry_is_no_new_change(
         "the change of configmap/web (mode) is tried again",
     );
     until_state(&env, "Trying").await;
-    let history = plugin(&env, "history deployment/web", 0, "taken back, then");
+    let history = plugin(&env, "history deployment/web", 0, "rolled back, then");
     assert_eq!(history.matches("configmap/web").count(), 1, "{history}");
 }
 

@@ -109,7 +109,7 @@ async fn the_error_outlasts_its_pod_in_a_secret_alone() {
     crash_with_message(&env, &canary);
     let (namespace, pod) = (&env.namespace, name_of(&canary));
 
-    let summary = "the change of configmap/web (mode) was taken back";
+    let summary = "the change of configmap/web (mode) was rolled back";
     let message = env.reason("deployment-web", "RolledBack").await;
     assert!(
         message.starts_with(summary) && !message.contains("revision"),
@@ -128,7 +128,7 @@ async fn the_error_outlasts_its_pod_in_a_secret_alone() {
         .until(kept, "the log", Value::is_object)
         .await
         .unwrap();
-    let shown = plugin(&env, "status deployment/web", 0, "change taken back");
+    let shown = plugin(&env, "status deployment/web", 0, "change rolled back");
     for part in [
         &format!("{pod} crashed (container app, exit code 3)"),
         "-good",
@@ -162,7 +162,7 @@ async fn the_error_outlasts_its_pod_in_a_secret_alone() {
         &env,
         "status deployment/web --as=viewer",
         0,
-        "change taken back",
+        "change rolled back",
     );
     assert!(!shown.contains("unknown option"), "{shown}");
     // The control: the log does not stand beside a corrected source.

@@ -111,7 +111,7 @@ async fn a_bad_edit_of_one_of_three_layers_is_repaired_from_status_alone() {
         .await;
         shown = app.plugin(&cluster, "status web");
         for part in [
-            "change taken back",
+            "change rolled back",
             "/pool in layer prod (configmap/prod), changed by kubectl patch",
             &format!("+pool: {pool}"),
             evidence,

@@ -58,7 +58,7 @@ fn the_survey_finds_a_change_that_no_pod_has(shell: &Shell<'_>) {
     let start = "sed 's/replicas: 3/replicas: 2/; /annotations/d' docs/examples/protect.yaml | kubectl apply -f -
         kubectl rollout status deployment/worker
         kubectl quorate protect";
-    says(shell, start, &["taken back", "at risk: 0"]);
+    says(shell, start, &["rolled back", "at risk: 0"]);
     says(
         shell,
         "kubectl quorate protect deployment/worker",

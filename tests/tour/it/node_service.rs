@@ -77,7 +77,7 @@ impl Service<'_> {
             Self::until_read(shell, &value, 2).await;
         }
         let crash = self.change("crash") + " || echo exit code $?";
-        says(shell, &crash, &["taken back", "exit code 3"]);
+        says(shell, &crash, &["rolled back", "exit code 3"]);
         let published = format!("kubectl quorate explain {name}");
         says(shell, &published, &["change-5"]);
         let untouched = "kubectl get pods -o jsonpath='{..containerStatuses[0].restartCount}' | xargs -n 1 | grep -cx 0";

@@ -343,7 +343,7 @@ spec:
                     independent:
                       description: |-
                         Whether these files suit any content of the other sources, as a renewed certificate does.
-                        They then reach the pods while other changes are invalid, held, taken back or behind a pin.
+                        They then reach the pods while other changes are invalid, held, rolled back or behind a pin.
                       type: boolean
                     mode:
                       description: |-
@@ -533,7 +533,7 @@ spec:
                     independent:
                       description: |-
                         Whether this source suits any content of the others, as a rotating password does. Its new
-                        values then reach the pods while other changes are invalid, held, taken back or behind a
+                        values then reach the pods while other changes are invalid, held, rolled back or behind a
                         pin.
                       type: boolean
                     inline:
@@ -1470,7 +1470,7 @@ spec:
                   live:
                     description: |-
                       Sources that pods use directly, such as configmap/flags or secret/token, or all. Their
-                      changes restart nothing, and are not taken back. Certificates stay live by default.
+                      changes restart nothing, and are not rolled back. Certificates stay live by default.
                     items:
                       maxLength: 263
                       pattern: ^(all|(configmap|secret)/[a-z0-9]([-.a-z0-9]*[a-z0-9])?)$
@@ -1526,12 +1526,12 @@ spec:
                     description: The bake time of the change that is being tried.
                     properties:
                       endsAt:
-                        description: When that time is over. It is absent while no new pod is well.
+                        description: When that time is over. It is absent while no new pod is healthy.
                         format: date-time
                         pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                         type: string
                       seconds:
-                        description: How long a new pod must be well.
+                        description: How long a new pod must be healthy.
                         format: int64
                         type: integer
                     required:
@@ -1994,7 +1994,7 @@ spec:
                     maxLength: 32768
                     type: string
                   retryAt:
-                    description: When a change that was taken back is tried again by itself.
+                    description: When a change that was rolled back is tried again by itself.
                     format: date-time
                     pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                     type: string
@@ -2033,14 +2033,14 @@ spec:
                     maxLength: 32768
                     type: string
                   users:
-                    description: The configs that use this one.
+                    description: The configs that depend on this one.
                     properties:
                       message:
                         description: The same in words, with the first names.
                         maxLength: 32768
                         type: string
                       names:
-                        description: The first eight users in each state, beginning with those that have rejected the change.
+                        description: The first eight dependent configs in each state, beginning with those that have rejected the change.
                         items:
                           description: A config that uses another one.
                           properties:
@@ -2111,7 +2111,7 @@ spec:
                           maxLength: 32768
                           type: string
                         revision:
-                          description: The revision that the other config had published when this account was made.
+                          description: The revision that the other config had published when this status was written.
                           format: int64
                           type: integer
                         since:
@@ -2135,7 +2135,7 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   wayBack:
-                    description: How to take the change back, if it has changed the pod template. Quorate cannot do that.
+                    description: How to roll the change back, if it has changed the pod template. Quorate cannot do that.
                     maxLength: 32768
                     type: string
                 required:
@@ -2637,7 +2637,7 @@ spec:
                     format: int32
                     type: integer
                   pinned:
-                    description: How many pods of spec.selector are pinned to a revision. They are in no other count.
+                    description: How many pods of spec.selector have fixed content. They are in no other count.
                     format: int32
                     type: integer
                   rejected:

@@ -78,7 +78,7 @@ fn moving_tag(template: &Value) -> Option<Caveat> {
     };
     let containers = list(&template["spec"]["containers"]).iter();
     let mut images = containers.filter_map(|container| container["image"].as_str());
-    let message = "an image's tag names no version, so a new build under that tag gets no canary and cannot be taken back: deploy by version or digest";
+    let message = "an image's tag names no version, so a new build under that tag gets no canary and cannot be rolled back: deploy by version or digest";
     images.any(is_moving).then(|| caveat("MovingTag", message))
 }
 
@@ -110,7 +110,7 @@ fn first_batch(kind: WorkloadKind, workload: &Value) -> Option<Caveat> {
     let strategy = strategy(workload);
     let FirstBatch { pods, ended, .. } = FirstBatch::of(kind, workload);
     let outage =
-        "so each change costs an outage, which a bad change prolongs until it is taken back";
+        "so each change costs an outage, which a bad change prolongs until it is rolled back";
     Some(if pods == 0 {
         caveat("NoPods", "the workload has no pod that could try a change")
     } else if strategy["type"] == "OnDelete" {
@@ -139,7 +139,7 @@ fn first_batch(kind: WorkloadKind, workload: &Value) -> Option<Caveat> {
         caveat("NoCanaryWait", message)
     } else {
         let message = format!(
-            "a {kind:?} does not wait at its first new pod, so a late failure may reach all pods before it is taken back"
+            "a {kind:?} does not wait at its first new pod, so a late failure may reach all pods before it is rolled back"
         );
         caveat("NoCanaryWait", message)
     })

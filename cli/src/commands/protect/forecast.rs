@@ -29,8 +29,8 @@ pub enum Outcome {
 impl Outcome {
     pub const fn text(self) -> &'static str {
         match self {
-            Self::TakenBack => "taken back",
-            Self::TakenBackAfterOutage => "outage, taken back",
+            Self::TakenBack => "rolled back",
+            Self::TakenBackAfterOutage => "outage, rolled back",
             Self::Halted => "halted",
             Self::Reported => "reported",
             Self::ReportedDuringOutage => "outage, reported",

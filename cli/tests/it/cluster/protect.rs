@@ -330,7 +330,7 @@ async fn commands_take_a_workload_for_its_config() {
         ("abort", 2, "by-workload/web has no candidate"),
         ("promote", 2, "by-workload/web has no candidate"),
         ("retry", 0, "revision 4 is rolled out again"),
-        ("undo", 0, "the last change is taken back"),
+        ("undo", 0, "the last change is rolled back"),
         ("unpin", 0, "the change that was undone is tried again"),
         ("undo --to-revision=2", 0, "pinned to revision 2"),
         ("rollback --to=1", 0, "pinned to revision 1"),

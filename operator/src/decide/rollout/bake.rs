@@ -171,7 +171,7 @@ fn of_workload(
             Some(format!("{name} replaces no pod until a person does"))
         }
         _ if is_outage => Some(format!(
-            "the old pods of {name} fail too, so the trial waits until they are well"
+            "the old pods of {name} fail too, so the trial waits until they are healthy"
         )),
         None => Some(format!(
             "waiting for a pod of {name} to become ready with it"

@@ -178,7 +178,7 @@ impl Advice {
         match self {
             Self::Correct if terms.sources.is_none() => format!("correct {sources}"),
             Self::Correct => format!("correct the change, which is still in {sources}"),
-            Self::Undo => format!("correct {sources}, or take the change back with {undo}"),
+            Self::Undo => format!("correct {sources}, or roll the change back with {undo}"),
             Self::DecideOnUndo => {
                 format!("look for another cause, and if there is none, run {undo}")
             }

@@ -160,12 +160,12 @@ impl Builder<'_> {
             (Halted, _) if account.desired == 0 => ("release halted", &about("has failed, and the next pods would get it")),
             (Halted, _) if reading.old_pods_fail => ("failing, with a release halted", &about("is halted, and the workload is failing")),
             (Halted, _) => ("release halted", &about("is halted, and the old pods keep serving")),
-            (TakenBack, About::Rejected) if let Some((_, rollback)) = self.rollback => ("change taken back", &about(&was_taken_back(self.config, rollback))),
-            (TakenBack, _) => ("change taken back", &about("was taken back")),
+            (TakenBack, About::Rejected) if let Some((_, rollback)) = self.rollback => ("change rolled back", &about(&was_taken_back(self.config, rollback))),
+            (TakenBack, _) => ("change rolled back", &about("was rolled back")),
             (Held, About::Current) if is_config => ("change held", &about("is not delivered")),
             (Held, _) => ("change held", &about("is held back from the pods")),
-            (Failing, About::Rejected) if is_config => ("failing", &about("was taken back, but pods still fail")),
-            (Failing, About::Rejected) => ("failing", &about("was taken back, but pods still have it")),
+            (Failing, About::Rejected) if is_config => ("failing", &about("was rolled back, but pods still fail")),
+            (Failing, About::Rejected) => ("failing", &about("was rolled back, but pods still have it")),
             (Failing, _) if is_config && change.is_some() => ("failing", &about("does not work in all pods")),
             (Failing, _) if change.is_some() => ("failing", &about("is failing, and was not stopped")),
             (Failing, About::Current) if is_config => ("failing", "the files do not work in all pods"),
@@ -181,8 +181,8 @@ impl Builder<'_> {
 /// For a config, the number of the revision tells the tries of one change apart.
 fn was_taken_back(config: &DistributedConfig, rollback: &RolledBack) -> String {
     match config.spec.workload {
-        Some(_) => "was taken back".to_owned(),
-        None => format!("was taken back (revision {})", rollback.revision),
+        Some(_) => "was rolled back".to_owned(),
+        None => format!("was rolled back (revision {})", rollback.revision),
     }
 }
 

@@ -133,7 +133,7 @@ async fn a_rejected_edit_stays_back_through_rotations_until_it_is_retried() {
         }
         notes(
             &story,
-            "the new value of secret/db (db.yaml) was taken back",
+            "the new value of secret/db (db.yaml) was rolled back",
         );
         story.restart().await;
         rotate(&story, &format!("hunter{round}")).await;
@@ -141,7 +141,7 @@ async fn a_rejected_edit_stays_back_through_rotations_until_it_is_retried() {
     }
     story.shop.shows(
         "Ready",
-        &format!("False RolledBack: the change of {SIZE} was taken back (revision 2)"),
+        &format!("False RolledBack: the change of {SIZE} was rolled back (revision 2)"),
     );
     assert_eq!(
         story.shop.status("web")["waitingSources"],
@@ -165,7 +165,7 @@ async fn a_password_gets_its_own_vote_and_hides_no_rollback() {
     story.follow().await;
     has(&story, 20, "hunter3");
     assert!(story.shop.head().rollout_state.rollout.is_none());
-    assert_eq!(outcomes(&story)[0], "taken back");
+    assert_eq!(outcomes(&story)[0], "rolled back");
     story.size(20).await;
     assert_eq!(story.account().state, State::Stable);
     assert!(

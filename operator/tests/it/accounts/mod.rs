@@ -80,14 +80,14 @@ async fn a_rejected_change_stays_readable_and_keeps_its_outcome() {
     story.shop.shows("Ready", event);
 
     story.shop.command(names::RETRY, "2").await;
-    assert_eq!(outcomes(&story), ["taken back, being tried"]);
+    assert_eq!(outcomes(&story), ["rolled back, being tried"]);
     story.answer(&ALL, "Rejected").await;
     story.size(20).await;
     assert!(!has(&story, "web.quorate-next"));
     story.size(30).await;
     story.answer(&ALL, "Staged").await;
     story.follow().await;
-    assert_eq!(outcomes(&story), ["passed", "taken back"]);
+    assert_eq!(outcomes(&story), ["passed", "rolled back"]);
     assert!(
         story.account().history[1]
             .cause
@@ -104,7 +104,7 @@ async fn an_undone_change_does_not_keep_the_cause_of_an_earlier_hold() {
     story.set(json!({"validation": null})).await;
     story.follow().await;
     story.pin(1).await;
-    assert_eq!(outcomes(&story), ["held, taken back"]);
+    assert_eq!(outcomes(&story), ["held, rolled back"]);
     assert!(
         story
             .account()
@@ -125,7 +125,7 @@ async fn a_waiting_change_erases_no_failure() {
     story.size(30).await;
     assert_eq!(outcomes(&story), ["waiting", "being tried"]);
     story.answer(&ALL, "Rejected").await;
-    assert_eq!(outcomes(&story), ["being tried", "taken back"]);
+    assert_eq!(outcomes(&story), ["being tried", "rolled back"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -173,7 +173,7 @@ fn bad_change(world: &mut World, quality: &str) -> Outcome {
         exposed.len() == 1 || !world.trace.rules().is("Canary"),
         "{quality} has reached {exposed:?}"
     );
-    world.trace.count("bad changes taken back");
+    world.trace.count("bad changes rolled back");
     recover(world)
 }
 

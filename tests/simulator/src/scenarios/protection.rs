@@ -300,7 +300,7 @@ impl Team {
         }
         world
             .trace
-            .count("changes taken back from protected workloads");
+            .count("changes rolled back from protected workloads");
         self.correct(world);
     }
 

@@ -192,7 +192,7 @@ fn is_delivered(world: &World, has_output: bool) -> Result<(), String> {
         let entry = world.get("Secret", &names::revision_name("web", revision));
         require!(
             !entry.is_null(),
-            "the pinned revision {revision} is not in the log"
+            "the pinned revision {revision} is not in the history"
         );
     }
     let (head, config) = (config::head(world)?, world.get("DistributedConfig", "web"));

@@ -34,7 +34,7 @@ fn the_first_seeds_keep_all_promises() {
         "steps without pods",
         "silent rollouts",
         "crashes of applications",
-        "bad changes taken back",
+        "bad changes rolled back",
         "good changes under disturbances",
         "failures without a gate",
         "probes of stale pods",
@@ -69,7 +69,7 @@ fn the_first_seeds_of_protected_workloads_keep_all_promises() {
         "pods with copies",
         "pods without copies",
         "good changes of protected workloads",
-        "changes taken back from protected workloads",
+        "changes rolled back from protected workloads",
         "failed releases of protected workloads",
         "second tries",
     ] {

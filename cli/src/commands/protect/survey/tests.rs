@@ -69,20 +69,20 @@ fn row(snapshot: &Snapshot) -> String {
 fn a_row_follows_the_strategy() {
     #[rustfmt::skip]
     let cases = [
-        (Deployment, "replicas: 1", "taken back | halted | 1 of 1 | 1m | crashes"),
-        (Deployment, "replicas: 12", "taken back | halted | 2 of 12 | 1m | crashes"),
-        (Deployment, "replicas: 300", "taken back | halted | 1 of 300 | 1m | crashes"),
-        (Deployment, "replicas: 12, strategy: {rollingUpdate: {maxSurge: 50%, maxUnavailable: 0}}", "taken back | halted | 6 of 12 | 1m | crashes"),
-        (Deployment, "replicas: 2, strategy: {rollingUpdate: {maxSurge: 200%, maxUnavailable: 0}}", "taken back | halted | 2 of 2 | 1m | crashes"),
-        (Deployment, "replicas: 12, minReadySeconds: 0", "taken back | reported | 6 of 12 | 0s | crashes | NoReadinessProbe,NoCanaryWait"),
-        (Deployment, "replicas: 3, progressDeadlineSeconds: 40", "taken back | halted | 1 of 3 | 30s | crashes | ShortDeadline"),
-        (Deployment, "replicas: 3, strategy: {type: Recreate}", "outage, taken back | outage, reported | 3 of 3 | 0s | crashes | Outage"),
+        (Deployment, "replicas: 1", "rolled back | halted | 1 of 1 | 1m | crashes"),
+        (Deployment, "replicas: 12", "rolled back | halted | 2 of 12 | 1m | crashes"),
+        (Deployment, "replicas: 300", "rolled back | halted | 1 of 300 | 1m | crashes"),
+        (Deployment, "replicas: 12, strategy: {rollingUpdate: {maxSurge: 50%, maxUnavailable: 0}}", "rolled back | halted | 6 of 12 | 1m | crashes"),
+        (Deployment, "replicas: 2, strategy: {rollingUpdate: {maxSurge: 200%, maxUnavailable: 0}}", "rolled back | halted | 2 of 2 | 1m | crashes"),
+        (Deployment, "replicas: 12, minReadySeconds: 0", "rolled back | reported | 6 of 12 | 0s | crashes | NoReadinessProbe,NoCanaryWait"),
+        (Deployment, "replicas: 3, progressDeadlineSeconds: 40", "rolled back | halted | 1 of 3 | 30s | crashes | ShortDeadline"),
+        (Deployment, "replicas: 3, strategy: {type: Recreate}", "outage, rolled back | outage, reported | 3 of 3 | 0s | crashes | Outage"),
         (Deployment, "replicas: 3, paused: true", "not tried | not tried | 0 of 3 | 0s | crashes | Paused"),
         (Deployment, "replicas: 0", "not tried | not tried | 0 of 0 | 0s | crashes | NoPods"),
-        (StatefulSet, "replicas: 3", "taken back | reported | 1 of 3 | 0s | crashes | NoReadinessProbe"),
-        (StatefulSet, "replicas: 1", "outage, taken back | outage, reported | 1 of 1 | 0s | crashes | Outage"),
+        (StatefulSet, "replicas: 3", "rolled back | reported | 1 of 3 | 0s | crashes | NoReadinessProbe"),
+        (StatefulSet, "replicas: 1", "outage, rolled back | outage, reported | 1 of 1 | 0s | crashes | Outage"),
         (StatefulSet, "replicas: 3, updateStrategy: {rollingUpdate: {partition: 3}}", "not tried | not tried | 0 of 3 | 0s | crashes | NoReadinessProbe,Partition"),
-        (DaemonSet, "updateStrategy: {rollingUpdate: {maxUnavailable: 25%}}", "taken back | reported | 2 of 5 | 0s | crashes | NoReadinessProbe"),
+        (DaemonSet, "updateStrategy: {rollingUpdate: {maxUnavailable: 25%}}", "rolled back | reported | 2 of 5 | 0s | crashes | NoReadinessProbe"),
     ];
     for (kind, spec, expected) in cases {
         assert_eq!(

@@ -152,7 +152,7 @@ fn summary(summary: &Summary) -> Vec<String> {
         let own = (*requested > 0)
             .then(|| format!(", or for their own settings where a * marks them ({requested})"));
         lines.extend([
-            format!("A bad config would be taken back in {taken_back} of {all}{}. A bad release would be halted in {halted}.", after_outage.unwrap_or_default()),
+            format!("A bad config would be rolled back in {taken_back} of {all}{}. A bad release would be halted in {halted}.", after_outage.unwrap_or_default()),
             format!("Workloads with something in the way: {with_obstacles}. Known to be at risk: {at_risk}. A removed key can go unnoticed."),
             format!("The rows are for the annotation `quorate.io/protect: releases`{}. `kubectl quorate protect WORKLOAD` has the details of one.", own.unwrap_or_default()),
         ]);

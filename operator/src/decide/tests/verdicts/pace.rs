@@ -92,7 +92,7 @@ fn one_workload_goes_first_and_its_verdict_holds_the_others() {
         ("the first of these", Recreate, secret, 0, alone("zoo", Lacking, false), None),
         ("while the other starts", Recreate, secret, 0, alone("zoo", Baking, true), waits_for("zoo")),
         ("once it is ready", Recreate, secret, 0, alone("api", Baking, false), None),
-        ("or taken back", Recreate, secret, 0, alone("api", Failed, false), None),
+        ("or rolled back", Recreate, secret, 0, alone("api", Failed, false), None),
         ("right after the operator's start", Surge, map, 0, None, Some(Hold::Pioneer(None))),
         ("beside a config that never runs", Surge, map, 30, None, None),
     ];

@@ -62,7 +62,7 @@ fn a_failing_release_is_halted_then_told_and_only_content_goes_back() {
         ("no start since the bake time", release("image-b", CRASHING).after(62).step(), ("new", 300, "waiting")),
         ("a canary that is well by then", release("image-b", CRASHING).after(70).with(&[OLD, OLD, ("new", Serving(30))]).step(), ("new", 300, "waiting")),
         ("crashes for a bake time", told("image-b"), ("new", 300, "failed")),
-        ("an image is never taken back", told("image-b").after(900).step(), ("new", 300, "failed")),
+        ("an image is never rolled back", told("image-b").after(900).step(), ("new", 300, "failed")),
         ("a slow start", release("image-b", ("new", Starting(200))).after(200).step(), ("new", 300, "waiting")),
         ("beyond the deadline", release("image-b", ("new", Starting(600))).after(600).step(), ("new", 300, "failed")),
         ("a failed gate", failing_a_gate("image-b"), ("new", 300, "failed")),

@@ -156,7 +156,7 @@ pub(super) fn trial(facts: &Facts<'_>, is_failing: bool) -> Option<String> {
     let head = facts.head().filter(|_| facts.is_awaited)?;
     if !passed::has_trial(&rollout_of(&facts.config.spec)) {
         return Some(
-            "users with waitForRollout get each change at once, because this config has no trial; \
+            "dependent configs with waitForRollout get each change at once, because this config has no trial; \
              give it `rollout: {strategy: Canary}`"
                 .to_owned(),
         );
@@ -164,8 +164,8 @@ pub(super) fn trial(facts: &Facts<'_>, is_failing: bool) -> Option<String> {
     (passed::is_open(head) && !facts.is_baking()).then(|| {
         let skip = format!("; {} skips that", facts.command("promote --force"));
         format!(
-            "users with waitForRollout get revision {} when the pods of this config have been \
-             well with it for the bake time{}",
+            "dependent configs with waitForRollout get revision {} when the pods of this config have been \
+             healthy with it for the bake time{}",
             head.revision,
             if is_failing { "" } else { &skip }
         )

@@ -29,7 +29,7 @@ fn content_that_is_restored_is_nobodys_change() {
     let story = Story::taken_back().then(60, &[OLD; 3]);
     assert_eq!(
         changes(&story),
-        ["kubectl edit: configmap/web (MODE): taken back"]
+        ["kubectl edit: configmap/web (MODE): rolled back"]
     );
 }
 
@@ -105,9 +105,9 @@ fn a_trial_of_the_restored_content_is_no_second_try_of_the_change() {
     let story = story.run();
     assert_eq!(
         changes(&story),
-        ["kubectl edit: configmap/web (MODE): taken back"]
+        ["kubectl edit: configmap/web (MODE): rolled back"]
     );
-    assert_eq!(story.account().summary, "change taken back");
+    assert_eq!(story.account().summary, "change rolled back");
     assert!(
         !story.account().history[0]
             .cause

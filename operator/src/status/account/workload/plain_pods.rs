@@ -43,7 +43,7 @@ pub(super) fn awaiting_copies(facts: &Facts<'_>) -> Option<Reading> {
         (true, _) => (State::Waiting, reason),
         (false, true) => (
             State::Stable,
-            format!("{reason}, {waits}; a bad change is taken back all the same"),
+            format!("{reason}, {waits}; a bad change is rolled back all the same"),
         ),
         (false, false) => (
             State::Stable,

@@ -80,7 +80,7 @@ pub(super) fn next_step(
         Advice::DecideOnUndo if brought_template && !can_take_back(facts) => {
             format!("look for another cause, and if there is none, {way_back}")
         }
-        Advice::FinishUndo if brought_template => format!("to take the release back, {way_back}"),
+        Advice::FinishUndo if brought_template => format!("to roll the release back, {way_back}"),
         Advice::Create if let Some(lacking) = facts.lacking().find(|of| of.source.is_secret) => {
             format!(
                 "create what is missing; to revoke the old values, give it new ones and run \

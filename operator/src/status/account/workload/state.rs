@@ -153,9 +153,9 @@ fn of_kept(facts: &Facts<'_>, kept: &Kept) -> Reading {
         Stay::NoPodStarted => (State::Failing, Advice::Inspect(None)),
     };
     let obstacle = match kept.stay {
-        Stay::Quorum => Some("ending a member to take it back could cost the quorum".to_owned()),
+        Stay::Quorum => Some("ending a member to roll it back could cost the quorum".to_owned()),
         Stay::NoPodToSpare(deadline) => Some(format!(
-            "no pod can be spared, so it is only taken back after a crash or {deadline} without \
+            "no pod can be spared, so it is only rolled back after a crash or {deadline} without \
              readiness"
         )),
         Stay::OldContentFails => Some("pods have failed without the change too".to_owned()),
@@ -295,7 +295,7 @@ fn in_progress(facts: &Facts<'_>) -> Reading {
     let reading = match sides.row {
         Row::Passed | Row::Cure => Reading::plain(State::RollingOut, About::Current),
         Row::Outage if sides.old_failing_for.is_some() && !sides.old.had_failed => {
-            let cause = "the old pods fail too, so the trial waits until they are well";
+            let cause = "the old pods fail too, so the trial waits until they are healthy";
             Reading {
                 old_pods_fail: true,
                 ..trying(cause, Some(Advice::FindOutage))
