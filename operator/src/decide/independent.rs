@@ -1,7 +1,7 @@
 //! Chooses which changes of a config with an independent source go to the pods.
 //!
 //! The inputs have parts: each independent value, and the edit, which is all the rest. A rollback
-//! is blamed on parts, so that it stands when others change:
+//! is blamed on parts, so that a rejected part stays rejected when other parts change:
 //!
 //! | The pods have | The sources have | Rejected | Next |
 //! |---|---|---|---|
@@ -9,9 +9,10 @@
 //! | edit 1, password 1 | edit 2, password 2 | edit 2 | edit 1, password 2, which fails too |
 //! | edit 1, password 1 | edit 3, password 2 | edit 2; password 2 | edit 3, password 1 |
 //!
-//! If an edit and a value go back together, by a rollback or a pin, the edit gets the blame, and
-//! the value a try of its own. The edit gets another try once that value is published or rejected,
-//! if the value fails alone too, or if the edit failed on a canary while the value was new.
+//! If a rollback or a pin removes an edit and a value together, the edit gets the blame, and the
+//! value gets a try of its own. The edit gets another try if the value fails alone too, or if the
+//! edit failed on a canary while the value was new. That try waits until the value is published or
+//! rejected.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +29,7 @@ use super::{
 };
 use crate::store::Log;
 
-/// The most rollbacks that a head keeps of parts which the sources no longer have.
+/// The most rollbacks that the published Secret keeps for parts which the sources no longer have.
 const MAX_OUTDATED: usize = 4;
 
 /// The most characters of each reason.
@@ -41,9 +42,9 @@ pub type Choice = BTreeSet<String>;
 pub struct Comparison<'a> {
     /// The published revision.
     pub head: &'a Head,
-    /// Its parts.
+    /// The parts of the published revision.
     pub published: &'a Parts,
-    /// Those of the sources.
+    /// The parts that the sources have now.
     pub written: &'a Parts,
     /// Whether a pin keeps the edit back.
     pub is_pinned: bool,
@@ -54,7 +55,8 @@ pub struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    /// The parts of some content that are blamed if it goes back to the published one.
+    /// The parts of some content that get the blame if the content is rolled back: the edit if it
+    /// differs from the published edit, and otherwise the new values.
     fn blamed(&self, content: &Parts) -> Choice {
         if content.edit == self.published.edit {
             &content.all() - &self.published.all()
@@ -63,8 +65,8 @@ impl Comparison<'_> {
         }
     }
 
-    /// The state with an up-to-date memory. `rolled_back` has the parts of the last rollback, and
-    /// `replaced` those that a pin has just taken back.
+    /// The state with an up-to-date record of rejected parts. `rolled_back` has the parts of the
+    /// last rollback, and `replaced` has the parts that a pin has just rolled back.
     #[must_use]
     pub fn remember(
         &self,
@@ -103,7 +105,8 @@ impl Comparison<'_> {
                     .into_iter()
                     .flat_map(|content| self.blamed(content)),
             );
-            // A source that is gone for a moment was not rewritten.
+            // A source that is missing for a moment looks like a new value, and the value that the
+            // pin has undone would then return. So undone parts are kept while a source is missing.
             let is_complete = self.written.values.values().all(Option::is_some);
             pin.undone.retain(|part| {
                 (written.contains(part) || !is_complete) && !published.contains(part)
@@ -112,8 +115,8 @@ impl Comparison<'_> {
         state
     }
 
-    /// Ends the rollback of an edit that a value has dragged along, once that value is out of the
-    /// way.
+    /// Gives an edit another try if a new value may have caused its rollback. The try waits until
+    /// that value no longer stands in the way.
     fn release_edit(&self, state: &mut RolloutState) {
         let is_open = |(_, part): (_, &String)| self.rejection(&[part.clone()].into()).is_none();
         let is_dragged = |content: &&RejectedContent| {
@@ -128,8 +131,9 @@ impl Comparison<'_> {
         else {
             return;
         };
-        // An edit that has failed with the old values would meet the same again until the new ones
-        // work.
+        // An edit that has failed with the old values would fail again with them, so it waits until
+        // the new values are published. An edit that has failed with the new values only waits
+        // until they are published or rejected.
         let mut known = state.health.rejected_parts.iter();
         let had_new_values =
             known.any(|known| known.rollback.revision == edit.revision && !known.beside.is_empty());
@@ -144,8 +148,8 @@ impl Comparison<'_> {
         }
     }
 
-    /// Whether canary pods have stopped working, as they also do with a password that is not valid
-    /// yet or not any more. Another try then costs no more than a canary.
+    /// Whether the rollback came from canary pods that stopped working. A password that is not
+    /// valid yet, or not any more, has the same effect, and another try only risks a canary.
     fn has_failed_on_a_canary(&self, rollback: &RolledBack) -> bool {
         use RollbackCause::{Crashed, Gate, NeverWorked, SharedOutage, Unready};
         let cause = self.head.rollout_state.rollback_cause(rollback);
@@ -153,7 +157,7 @@ impl Comparison<'_> {
             && matches!(cause, Crashed | Gate | NeverWorked | SharedOutage | Unready)
     }
 
-    /// Blames the last rollback on parts of its content, unless the head does so already.
+    /// Blames the last rollback on parts of its content, unless that is already recorded.
     fn record_rollback(&self, state: &mut RolloutState, rollback: &RolledBack, content: &Parts) {
         let parts = self.blamed(content);
         let is_refused_offer = |known: &RejectedParts| {
@@ -203,7 +207,7 @@ impl Comparison<'_> {
         all.find(|rejected| rejected.parts.is_subset(parts))
     }
 
-    /// Whether a pin has taken this value back.
+    /// Whether a pin has rolled this value back.
     #[must_use]
     pub fn is_undone(&self, part: &String) -> bool {
         let pin = self.head.rollout_state.health.pin.as_ref();
@@ -231,8 +235,9 @@ impl Comparison<'_> {
         parts.all()
     }
 
-    /// The changes that could go on without the others, in the order in which they are checked: all
-    /// values, since a certificate needs its key, then each value, and then the edit.
+    /// The changes that could reach the pods without the other changes, in the order in which they
+    /// are checked. All values together come first, because a certificate needs its key. Then comes
+    /// each value alone, and then the edit.
     #[must_use]
     pub fn choices(&self) -> Vec<Choice> {
         let is_open =
@@ -256,8 +261,8 @@ impl Comparison<'_> {
         all
     }
 
-    /// The newest rollback whose parts the sources still have, unless the offer of an earlier one
-    /// is due. It is the one that `retry` ends, and that may end by itself.
+    /// The rollback that `retry` ends, and that may end by itself. This is the newest rollback
+    /// whose parts the sources still have, unless an offer is due for an earlier rollback.
     #[must_use]
     pub fn standing(&self) -> Option<&RejectedParts> {
         let mut parts = self.written.all();
@@ -276,14 +281,15 @@ impl Comparison<'_> {
     }
 }
 
-/// The state in which a rollback is that of the content with this hash, which has the same rejected
-/// parts beside newer ones.
+/// The state in which a rollback applies to the content with this hash. That content has the same
+/// rejected parts, together with newer parts.
 #[must_use]
 pub fn carry_over(head: &Head, rollback: &RolledBack, hash: &str) -> RolloutState {
     let mut state = head.rollout_state.clone();
     state.rolled_back = Some(rollback.clone());
     rejected::carry_over(&mut state, rollback.revision, hash);
-    // How the pods fare with newer values says nothing about the rollback.
+    // The pods go on to newer values, so their health no longer shows whether the rollback was
+    // right. The blame therefore becomes final.
     for content in &mut state.health.rejected {
         if content.rollback.revision == rollback.revision
             && content.standing == ContentStanding::Blamed
@@ -294,8 +300,8 @@ pub fn carry_over(head: &Head, rollback: &RolledBack, hash: &str) -> RolloutStat
     state
 }
 
-/// Notes that a value may be to blame for the rollback of this edit, unless it has had its second
-/// try.
+/// Notes that a value may be to blame for the rollback of this edit, unless the edit was aborted or
+/// has had its second try.
 fn doubt_edit(state: &mut RolloutState, revision: i64) {
     for content in &mut state.health.rejected {
         let is_first_try = content.retries == 0 && content.cause != Some(RollbackCause::Aborted);
@@ -305,7 +311,7 @@ fn doubt_edit(state: &mut RolloutState, revision: i64) {
     }
 }
 
-/// Completes the head that an action has made of `before`.
+/// Updates the records of pins and parts in `head`, which an action has made of `before`.
 pub(super) fn record(
     spec: &DistributedConfigSpec,
     action: &Action,
@@ -326,8 +332,8 @@ pub(super) fn record(
             let pin = AppliedPin {
                 revision: *revision,
                 restored_as: head.revision,
-                // A leader that had yet to see the pin may have published a value, which nobody has
-                // undone.
+                // A leader that had not yet seen the pin may have published a new value. Nobody has
+                // asked to undo that value, so a pin that is applied again does not record it.
                 replaced: before
                     .filter(|_| !inputs.was_pinned)
                     .map(|before| before.hash.clone()),
@@ -342,7 +348,8 @@ pub(super) fn record(
         (Action::Publish(desired), _) if desired.extent == Extent::Whole => {
             health.rejected_parts.clear();
         }
-        // The pods may not have recovered from the rollback, and must still be mended and heard.
+        // New values may be published before the pods have recovered from a rollback. The affected
+        // pods stay on record, so that they are still replaced and their failures count.
         (Action::Publish(_), Some(before)) => {
             let earlier = &before.rollout_state;
             health.victims.clone_from(&earlier.health.victims);
@@ -355,7 +362,8 @@ pub(super) fn record(
         }
         _ => {}
     }
-    // A value that fails behind a pin goes back to the pinned content, and not to what it undid.
+    // If a value fails while the config is pinned, the rollback must restore the pinned content,
+    // and not the content that the pin has undone.
     if let Some(before) =
         before.filter(|before| before.applied_pin(spec).is_some() && before.is_pinned(spec))
         && matches!(action, Action::Publish(_) | Action::PublishCandidate)

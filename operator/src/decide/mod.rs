@@ -1,9 +1,11 @@
 //! Decides what to do with a config: a pure function of what was observed.
 //!
-//! [`decide`] chooses what is published, in these steps. The first that has an action ends it.
+//! [`decide`] chooses what is published, in these steps. The first step that has an action ends the
+//! decision.
 //!
-//! 1. The pod specs of the workloads are recorded, and the content that came with a new one
-//!    ([`releases`]). A foreign head, or `spec.suspend`, blocks everything else.
+//! 1. The pod specs of the workloads are recorded, and the content that came with a new pod spec
+//!    ([`releases`]). A foreign Secret in place of the published Secret, or `spec.suspend`, blocks
+//!    everything else.
 //! 2. A protected workload's release begins or ends its trial, and what pods have shown of the
 //!    published content is recorded for later rollbacks.
 //! 3. A pin or invalid rules end an active rollout.
@@ -11,12 +13,13 @@
 //! 5. A verdict against the published revision gets its remedy.
 //! 6. The desired content is published, proposed, or held because it was rolled back.
 //!
-//! For a protected workload, [`sources`] first says which content is desired, and admission asks it
-//! the same for each new version of the pod template. [`plan`] then brings it to the workload.
+//! For a protected workload, [`sources`] first says which content is desired, and admission asks
+//! the same question for each new version of the pod template. [`plan`] then brings that content to
+//! the workload.
 //!
 //! For a config with an independent source, [`independent`] says which of its changes are desired.
 //!
-//! It runs after every change and every restart, and its result depends on its arguments alone.
+//! The decision runs after every change and every restart, and depends on its arguments alone.
 //! docs/design/architecture.md lists the modules below, whose imports run one way.
 //!
 //! Does not call the API server.
@@ -117,7 +120,8 @@ fn decide_content(context: &DecisionInput<'_>) -> Decision {
         }
         .into();
     }
-    // The next revision must find that this one is good.
+    // The next revision needs to know whether the published revision is good to roll back to. So a
+    // successful start is recorded before anything can replace the published revision.
     if let Some(published) = published
         && let Some(action) = good::record_proof(&rollout_of(spec), &published.head, context.inputs)
             .or_else(|| fallback::record_start(context, &published.head))
@@ -138,7 +142,8 @@ fn decide_content(context: &DecisionInput<'_>) -> Decision {
         }
         (published, _, Some(pin)) => decide_pinned(pin.revision, published, log).into(),
         _ if !problems.is_empty() => match last_running(context) {
-            // Pods that start now must find the content that earlier pods read.
+            // The published Secret is lost, and new pods would find no files. So the content that
+            // earlier pods have read is restored, even though the rules are invalid.
             Some((revision, _)) if published.is_none() => Action::Restore {
                 revision,
                 reason: RestoreReason::HeadLost,
@@ -174,8 +179,9 @@ fn decide_content(context: &DecisionInput<'_>) -> Decision {
     }
 }
 
-/// Why the operator does not look at a config's workload, as while protection is off. It then sees
-/// no pod, so a bake time that ran out would pass or fail a change without any evidence.
+/// Why the operator does not look at a config's workload, for example because protection is off.
+/// The operator then sees no pod, and a bake time that ran out would pass or fail a change without
+/// evidence. So the caller blocks the config.
 fn refusal_to_protect<'a>(context: &DecisionInput<'a>) -> Option<&'a Problems> {
     let is_unseen = context.spec.workload.is_some() && context.inputs.workload.is_none();
     let problems = context.desired.as_ref().err().filter(|_| is_unseen)?;
@@ -183,11 +189,11 @@ fn refusal_to_protect<'a>(context: &DecisionInput<'a>) -> Option<&'a Problems> {
     is_refusal.then_some(problems)
 }
 
-/// Whether pods, ConfigReplicas and the log must be listed by quorum before this action.
+/// Whether this action needs a consistent read of pods, ConfigReplicas and the history.
 ///
 /// Watches may lag, and right after a start they may have shown no pod at all. An action that
-/// restores older content could choose the wrong revision. An action that replaces a revision could
-/// miss that all pods run it, and not record it as good.
+/// restores older content could then choose the wrong revision. An action that replaces a revision
+/// could miss that all pods run the revision, and so fail to record it as good.
 fn needs_strong_reads(context: &DecisionInput<'_>, action: &Action) -> bool {
     let DecisionInput {
         observed,
@@ -200,7 +206,7 @@ fn needs_strong_reads(context: &DecisionInput<'_>, action: &Action) -> bool {
         _ if inputs.relisted => false,
         Action::Restore { .. } => true,
         Action::Publish(_) => replaces_a_revision && !inputs.published_is_assessed,
-        // These are already based on a listing by quorum, or replace no content.
+        // These actions are already based on a consistent read, or replace no content.
         Action::PublishCandidate
         | Action::UpdateProvenance(_)
         | Action::CreateCandidate(_)
@@ -230,9 +236,10 @@ fn decide_suspended(active: Option<(&PublishedHead, &ActiveRollout)>) -> Action 
     }
 }
 
-/// Updates the head's freshness and template, and deletes an unused candidate, before a decision
-/// that keeps the content. A rejected candidate stays, so that people can read what has failed. So
-/// does one that the pods of a release may need.
+/// Does the upkeep that comes before a decision which keeps the content: it moves pods to or from
+/// older files, updates the freshness and template of the published Secret, and deletes an unused
+/// candidate. A rejected candidate stays, so that people can read what has failed. A candidate that
+/// the pods of a release may need stays too.
 fn after_upkeep(
     context: &DecisionInput<'_>,
     published: &PublishedHead,
@@ -268,8 +275,8 @@ fn after_upkeep(
     }
 }
 
-/// Decides as without the pin, but only for independent values, and as if the history began with
-/// it.
+/// Lets independent values reach a pinned config. The decision is made as if there were no pin, and
+/// as if the history began with the revision that the pin has restored.
 fn decide_behind_pin(context: &DecisionInput<'_>, pin: &AppliedPin) -> Decision {
     let partial = context
         .desired
@@ -317,9 +324,10 @@ fn decide_pinned(revision: i64, published: Option<&PublishedHead>, log: &Log) ->
     }
 }
 
-/// Pods that start without a head find no files, so content is published at once. If the desired
-/// content requires a vote or a canary, the last revision is restored first. It is also restored if
-/// its inputs are the desired ones, since pods have it in the form of an earlier version.
+/// Pods that start without a published Secret find no files, so content is published at once. If
+/// the desired content needs a vote or a canary, the last revision is restored first. The last
+/// revision is also restored if it has the desired inputs, because the pods then have the same
+/// content as an earlier version of the operator has rendered it.
 fn decide_without_head(context: &DecisionInput<'_>) -> Action {
     let DecisionInput { spec, desired, .. } = context;
     // Transition rules and accidents need published files to compare with.
@@ -336,7 +344,7 @@ fn decide_without_head(context: &DecisionInput<'_>) -> Action {
                 reason: RestoreReason::HeadLost,
             }
         }
-        // This includes the first revision: no pod can be ready before it exists.
+        // The first revision skips its trial too, because no pod can be ready before it exists.
         (Ok(desired), _) => Action::Publish(desired.clone()),
         (Err(problems), Some((revision, _))) => Action::Restore {
             revision,
@@ -346,12 +354,13 @@ fn decide_without_head(context: &DecisionInput<'_>) -> Action {
     }
 }
 
-/// The log entry to restore after the head was lost: the newest, or the last good one if pods
-/// rejected the newest.
+/// The revision to restore after the published Secret was lost. This is the newest revision of the
+/// history, or the last good revision if pods have rejected the newest.
 fn last_running<'a>(context: &DecisionInput<'a>) -> Option<(i64, &'a LogEntry)> {
     let (&newest, entry) = context.log.last_key_value()?;
     let rollout = rollout_of(context.spec);
-    // The pods accepted every revision of the other strategies.
+    // Only Immediate needs this check. Under the other strategies, pods have accepted each revision
+    // before its publication.
     if rollout.strategy == Strategy::Immediate
         && !good::is_running(&rollout, newest, context.inputs)
         && let Some((&good, entry)) = entry
@@ -372,7 +381,8 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
     };
     let desired = match context.desired {
         Ok(desired) => desired,
-        // Pods may still reject the content that the layers produced before they became invalid.
+        // Invalid layers must not keep the pods on a published revision that fails, so a rollback
+        // comes before the report of the invalid layers.
         Err(problems) => {
             return take_back()
                 .unwrap_or_else(|| Action::Block(BlockReason::Invalid(problems.clone())));
@@ -397,18 +407,20 @@ fn decide_with_head(context: &DecisionInput<'_>, published: &PublishedHead) -> A
     let needs_candidate = case.rollout.strategy != Strategy::Immediate
         || offers::running(head, &desired.hash).is_some();
     if needs_candidate && desired.extent != Extent::Regained && !case.skips_trial(desired) {
-        // A candidate takes time, in which the pods must not stay on content that has failed.
+        // A candidate's trial takes time, and the pods would spend that time on a published
+        // revision that has failed. So a rollback that is due comes first.
         take_back().unwrap_or_else(|| propose(context, head, desired))
     } else {
         Action::Publish(desired.clone())
     }
 }
 
-/// Keeps content back that was rolled back, unless it turns out not to have been the cause.
+/// Holds content that was rolled back, unless it turns out not to have caused the failure.
 fn decide_rejected_content(case: &Case<'_>, desired: &Desired, rolled_back: &RolledBack) -> Action {
     let head = case.head;
-    // A failed candidate does not end the observation of the revision before it.
-    // Independent values that were published since are judged as any change.
+    // The published revision is still in its observation period after a candidate has failed, so
+    // the health of its pods is judged. If independent values were published since the rollback,
+    // they are judged like any other change.
     let has_newer_values = desired.extent != Extent::Whole && head.revision > rolled_back.revision;
     let verdict = if has_newer_values {
         case.verdict()
@@ -434,7 +446,8 @@ fn decide_rejected_content(case: &Case<'_>, desired: &Desired, rolled_back: &Rol
         let state = rejected::returned(head, &rolled_back.hash, standing, case.inputs.code());
         return Action::UpdateRollout(Box::new(state));
     }
-    // The next version of the operator must recognize the current inputs.
+    // The next version of the operator may render the same inputs to other files, and would take
+    // them for a new change. So the rollback records the current inputs.
     if desired.inputs.is_some() && desired.inputs != rolled_back.inputs {
         return Action::UpdateRollout(Box::new(RolloutState {
             rolled_back: Some(RolledBack {
@@ -453,8 +466,8 @@ fn decide_same_content(case: &Case<'_>, published: &PublishedHead, desired: &Des
     if let Some(verdict) = case.verdict() {
         return case.act_on(verdict);
     }
-    // The layers no longer produce the content that was rolled back. If it comes back, it may be
-    // proposed again.
+    // The layers no longer produce the content that was rolled back, so the rollback is forgotten.
+    // If somebody writes that content again, it may be proposed again.
     if rollout_state
         .rolled_back
         .as_ref()
@@ -466,7 +479,8 @@ fn decide_same_content(case: &Case<'_>, published: &PublishedHead, desired: &Des
         (state.health.rejected).retain(|rejected| rejected.standing.has_returned());
         return Action::UpdateRollout(Box::new(state));
     }
-    // No candidate inherits the canary pods of the last one, and any write of the head says so.
+    // A rollout was interrupted, and no new candidate is coming to inherit its canary pods. Any
+    // write of the published Secret clears the record of those pods.
     if rollout_state.health.interrupted.is_some() {
         return Action::UpdateRollout(Box::new(rollout_state.clone()));
     }
@@ -479,8 +493,8 @@ fn decide_same_content(case: &Case<'_>, published: &PublishedHead, desired: &Des
 
 /// Creates a candidate with the desired content, or begins the rollout of the one that exists.
 fn propose(context: &DecisionInput<'_>, head: &Head, desired: &Desired) -> Action {
-    // The pods that take part are those that exist now. A candidate names its voters already, and
-    // the call to vote depends on no pod.
+    // A rollout must involve the pods that exist now, so it needs a consistent read. Under Quorum,
+    // an existing candidate already names its voters, and the call to vote needs no list of pods.
     let has_voters = rollout_of(context.spec).strategy == Strategy::Quorum
         && matches!(context.candidate, ObservedCandidate::Owned { .. });
     if !context.inputs.relisted && !has_voters {
@@ -551,7 +565,8 @@ fn decide_active_rollout(
         ),
         Err(_) => (true, None),
     };
-    // A return to the published content takes the change back, so it never waits.
+    // With `onChange: Finish`, newer content waits for the end of this rollout. A return to the
+    // published content is a rollback, so it never waits. Nor does an undo, or a release's content.
     let has_successor = !is_desired
         && rollout.on_change == Some(OnChange::Finish)
         && desired.as_ref().is_ok_and(|new| {
@@ -576,7 +591,8 @@ fn decide_active_rollout(
         progress.message += "; newer content waits for the end of this rollout, or for `abort`";
     }
     let action = match outcome {
-        // The next version of the operator must recognize the current inputs.
+        // The next version of the operator may render the same inputs to other files, and would
+        // take them for a new change. So the rollout records the current inputs.
         _ if is_desired && new_inputs.is_some() => {
             let recorded = ActiveRollout {
                 inputs: new_inputs,
@@ -585,7 +601,8 @@ fn decide_active_rollout(
             update(recorded)
         }
         RolloutOutcome::RollBack(verdict) => reject_candidate(&case, active, verdict),
-        // The published revision is still observed. The candidate begins again after its rollback.
+        // The published revision is still observed, and may fail while the candidate does not. The
+        // rollout then ends to allow a rollback, after which the candidate begins again.
         _ if case.is_collapsing()
             && !rollout::findings_of_step((&rollout, head), active, inputs).is_suspect() =>
         {
@@ -646,8 +663,8 @@ fn reject_candidate(case: &Case<'_>, active: &ActiveRollout, verdict: Verdict) -
     Action::UpdateRollout(Box::new(state))
 }
 
-/// Ends the rollout of a candidate that newer content, other rules or a pin replaced, or that is
-/// gone.
+/// Ends the rollout of a candidate that is gone, or that newer content, other rules or a pin have
+/// replaced.
 #[must_use]
 pub fn supersede(head: &Head, active: &ActiveRollout) -> Action {
     let superseded = Some(active.proposal.revision);

@@ -1,4 +1,5 @@
-//! Computes the head that follows from an action, and the log entries to prune.
+//! Computes the published Secret that follows from an action, and which revisions to prune from the
+//! history.
 
 use quorate_crds::{
     DistributedConfigSpec, HeadMetadata, RolledBack, Span,
@@ -24,16 +25,16 @@ const REPORT_BURST: usize = 500;
 /// Further pods report at about this rate.
 const REPORTS_PER_SECOND: usize = 200;
 
-/// The inputs of the next head, besides the action.
+/// What the next published Secret depends on, besides the action.
 #[derive(Clone, Copy, Debug)]
 pub struct NextHead<'a> {
     /// The config's spec.
     pub spec: &'a DistributedConfigSpec,
-    /// The head before. If it was lost, the last log entry.
+    /// The published Secret before the action. If it was lost, the last entry of the history.
     pub before: Option<&'a Head>,
-    /// Whether the head was lost, or never existed.
+    /// Whether the published Secret was lost, or never existed.
     pub is_lost: bool,
-    /// The revision log.
+    /// The history.
     pub log: &'a Log,
     /// The highest known revision.
     pub highest: i64,
@@ -42,7 +43,7 @@ pub struct NextHead<'a> {
 }
 
 impl NextHead<'_> {
-    /// The head that results from an action, or `None` if the action does not write the head.
+    /// The published Secret that results from an action, or `None` if the action does not write it.
     ///
     /// `source` is the candidate or the older revision with its files, for actions that publish it.
     #[must_use]
@@ -78,7 +79,7 @@ impl NextHead<'_> {
                 head.last_good = self.last_good();
                 head.rollout_state.rolled_back = None;
                 // The last change of the config may only have been the command to promote the
-                // candidate.
+                // candidate, so the author is taken from the candidate.
                 head.changed_by = candidate.changed_by;
                 head
             }
@@ -91,7 +92,8 @@ impl NextHead<'_> {
                     (RestoreReason::Rejected(verdict), Some(before)) => {
                         self.record_rollback(before, &mut head, verdict);
                     }
-                    // Pods run it, in contrast to the last log entry, perhaps.
+                    // Pods run the restored revision, which may not be true of the last entry of
+                    // the history. So the restored revision counts as the last good one.
                     (RestoreReason::InvalidLayers(_) | RestoreReason::HeadLost, _) => {
                         head.last_good = Some(*revision);
                     }
@@ -105,7 +107,8 @@ impl NextHead<'_> {
             | Action::Relist
             | Action::Block(_) => return None,
         };
-        // The first content does not bake: no pod, and so no gate, can be healthy before it.
+        // Before the first content exists, no pod can be healthy and no gate can pass. So the first
+        // content does not bake, except for a protected workload.
         let publishes_for_workload =
             matches!(action, Action::Publish(_)) && inputs.workload.is_some();
         let is_change = head.restored.is_none()
@@ -120,14 +123,16 @@ impl NextHead<'_> {
             || lacks_code
             || state.baking_since != before.and_then(|before| before.rollout_state.baking_since)
         {
-            // A bake time that ends for lack of pods has tried nothing.
+            // A bake time that ends because the workload is scaled to zero has tried nothing, so
+            // the pod spec is not recorded as baked.
             let is_tried = state.baking_since.is_some() || !inputs.wants_no_pods();
             state.health.baked_code = inputs.code().filter(|_| is_tried).cloned();
         }
         if is_change {
             state.health.standbys = state.health.next_standbys;
         }
-        // Otherwise a config that keeps changing might never get a good revision.
+        // If pods always delayed their reports, a config that keeps changing might never get a good
+        // revision. So reports are spread out only if the revision before is good.
         if before.is_some_and(|before| before.revision != head.revision && self.is_good(before)) {
             head.report_window = report_window(spec, inputs.replicas.len());
         }
@@ -150,8 +155,8 @@ impl NextHead<'_> {
         Some(head)
     }
 
-    /// Whether an action goes back by the wish of a person, here or in a config whose files are
-    /// read.
+    /// Whether an action returns to earlier content because a person has asked for that, either in
+    /// this config or in a config whose files this config reads.
     fn is_undo(&self, action: &Action) -> bool {
         match (action, self.before) {
             _ if self.spec.workload.is_some() => false,
@@ -175,7 +180,8 @@ impl NextHead<'_> {
     fn record_rollback(&self, before: &Head, head: &mut Head, verdict: &Verdict) {
         let (rollout, inputs) = (&rollout_of(self.spec), self.inputs);
         if rollout.health_gate().is_some() {
-            // The rollback may have skipped revisions that are still under observation.
+            // The rollback may have skipped revisions that are still under observation. They must
+            // not count as good, so the restored revision becomes the last good one.
             head.last_good = head.restored;
         }
         if rejected::alternative(before) == head.restored {
@@ -233,10 +239,10 @@ fn report_window(spec: &DistributedConfigSpec, pods: usize) -> u16 {
     u16::try_from(longest.min(wanted as u64)).unwrap_or(u16::MAX)
 }
 
-/// The log entries beyond `spec.revisionHistoryLimit`, oldest first.
+/// The revisions of the history beyond `spec.revisionHistoryLimit`, oldest first.
 ///
-/// The published, the pinned, the last good and the last passed revision are never pruned, nor
-/// those that pods may need to start. Without a valid head nothing is.
+/// The published, the pinned, the last good and the last passed revision are never pruned, nor are
+/// revisions that pods may need to start. Without a valid published Secret, nothing is pruned.
 #[must_use]
 pub fn prunable_revisions(
     spec: &DistributedConfigSpec,
@@ -255,7 +261,8 @@ pub fn prunable_revisions(
     let removable = unneeded.filter(|revision| {
         revision != current && ![*last_good, pinned, head.last_passed()].contains(&Some(*revision))
     });
-    // A published revision without an entry counts too, which makes room for it under a quota.
+    // A quota may leave no room for the published revision's own entry in the history. So that
+    // revision counts even without an entry, and pruning makes room for it.
     let revisions = log.len() + usize::from(!log.contains_key(current));
     removable.take(revisions.saturating_sub(limit)).collect()
 }

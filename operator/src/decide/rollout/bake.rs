@@ -25,12 +25,12 @@ use crate::{
 struct Length {
     /// The seconds from the publication to its end.
     seconds: u64,
-    /// What it waits for, unless its end is fixed.
+    /// What the bake time waits for, unless its end is fixed.
     waits: Option<String>,
 }
 
-/// How long a published revision bakes. A Canary whose pods are all pinned cannot bake in its
-/// steps, so it does after its restarts.
+/// How long a published revision bakes. If all pods have fixed content, the steps of a Canary have
+/// no pod to watch, so the revision bakes after the restarts instead.
 #[must_use]
 pub fn time(rollout: &Rollout, inputs: &RolloutInputs) -> Option<Span> {
     let of_steps = rollout.steps.iter().filter_map(|step| step.bake_time).max();
@@ -39,14 +39,16 @@ pub fn time(rollout: &Rollout, inputs: &RolloutInputs) -> Option<Span> {
     rollout.bake_time.or(at_least)
 }
 
-/// Decides on a head that bakes. Returns `None` if it does not, or if new content replaces it at
-/// once. A candidate waits: gates could not tell its faults from those of the head.
+/// Decides on a published revision in its bake time. Returns `None` if the revision does not bake,
+/// or if new content replaces it at once. A new candidate waits for the end of the bake time,
+/// because gates could not tell its faults from those of the published revision.
 #[must_use]
 pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<Decision> {
     let since = published.head.rollout_state.baking_since?;
     let case = Case::new(context, &published.head);
     let (head, inputs, rollout) = (case.head, case.inputs, &*case.rollout);
-    // Content that was rolled back replaces nothing, so it must not keep the bake time from ending.
+    // Desired content that was rolled back is not going to be published. It does not count as a
+    // successor, or the bake time would never end.
     let is_held = |desired: &Desired| {
         head.rollout_state
             .rolled_back
@@ -65,14 +67,16 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
         _ => false,
     };
     let is_undone = (context.desired.iter()).any(|desired| case.skips_trial(desired));
-    // The new pods of a release may not start without its content.
+    // The new pods of a release may be unable to start without the content that came with the
+    // release, so that content does not wait for the bake time.
     let is_awaited =
         (context.desired.iter()).any(|new| head.rollout_state.comes_with_release(&new.hash));
     if has_successor && (rollout.strategy == Strategy::Immediate || is_undone || is_awaited) {
         return None;
     }
     let is_promoted = inputs.control.force_promote == Some(head.revision);
-    // No pod is going to try it now. It stays unproven, and is judged when one does.
+    // A workload that is scaled to zero has no pod to try the revision. The bake time then ends
+    // without a record of a successful start, and the revision is judged when a pod runs it.
     let has_no_pods = inputs.wants_no_pods();
     let is_halted = halt::standing(head, inputs).is_some();
     let is_untried = inputs.is_held || inputs.stays_aside() || (has_no_pods && !is_halted);
@@ -108,7 +112,8 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     };
     let is_late = inputs.seconds_since(since) >= seconds + rollout.progress_deadline().seconds();
     let mut gates = bake.evaluate(&rollout.gates, is_late, inputs);
-    // Gates ask the old pods before a new one runs, but not for ever if none does.
+    // Gates ask the old pods while the first new pod is awaited. If no new pod ever runs, they
+    // would ask forever, so they stop at the deadline.
     let is_pod_expected = inputs.seconds_since(since) < rollout.progress_deadline().seconds();
     if inputs.workload.is_some() && readers.is_empty() && !is_pod_expected && !is_halted {
         gates.due.clear();
@@ -132,8 +137,8 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     let verdict = case.verdict_while_baking(&bake, &gates);
     let remedy = verdict.map(|verdict| case.act_on(verdict));
     let action = match remedy.or(kept.map(|kept| Action::Block(BlockReason::Kept(kept)))) {
-        // Nothing is restored, so only the new content can help. The head keeps baking, and so
-        // never counts as good.
+        // The revision has failed and nothing is restored, so only the newer content can help, and
+        // it need not wait. The bake time stays open, so the revision never counts as good.
         Some(Action::Block(_)) if has_successor => return None,
         Some(action) => action,
         None if gates.remaining > 0 || !gates.unmet.is_empty() => {
@@ -192,8 +197,8 @@ fn of_workload(
     }
 }
 
-/// Says so if a protected workload has had the deadline, and no pod runs the revision. That is not
-/// the fault of its content, which is judged when a pod does.
+/// Reports that no pod of a protected workload has run the revision by the deadline. The content is
+/// not to blame for that, so it stays, and is judged when a pod runs it.
 fn lack_of_pods(case: &Case<'_>, since: Timestamp, time: Span) -> Option<Kept> {
     let (inputs, deadline) = (case.inputs, case.rollout.progress_deadline());
     let workload = inputs.workload.as_ref()?;
@@ -211,7 +216,8 @@ fn lack_of_pods(case: &Case<'_>, since: Timestamp, time: Span) -> Option<Kept> {
     })
 }
 
-/// How long the restarts have taken so far. Gates watch them too, and the bake time follows.
+/// How long the restarts have taken so far. Gates watch the restarts too, and the bake time follows
+/// them.
 fn seconds_of_restarts(since: Timestamp, inputs: &RolloutInputs) -> u64 {
     let age = inputs.last_restart_age;
     age.map_or(0, |age| inputs.seconds_since(since).saturating_sub(age))

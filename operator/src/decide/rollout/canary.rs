@@ -4,17 +4,18 @@
 //! Pods created during a step run the published revision until the next step, unless the candidate
 //! came with their pod spec.
 //!
-//! A step is complete when the canary pods applied the candidate, the bake time is over and every
-//! gate passed. Stale pods are not chosen. Pods that do not report are ignored after a while, but
-//! only as long as more than half of the canary pods applied the candidate. In a large cluster some
-//! pod is usually unable to report, but a few pods must not speak for many.
+//! A step is complete when the canary pods have applied the candidate, the bake time is over and
+//! every gate has passed. Stale pods are not chosen. In a large cluster some pod is usually unable
+//! to report, and would block the step, so silent pods are ignored after a while. A few pods must
+//! not speak for many, so more than half of the canary pods must still have applied the candidate.
 //!
-//! A step waits while the old pods fail a gate too, and ends early if its pods are well while the
-//! old ones fail ([`Sides`]). Without the health gate, only a pod that keeps crashing fails a step.
+//! A step waits while the old pods fail a gate too, and ends early if its pods are healthy while
+//! the old pods fail ([`Sides`]). Without the health gate, the health of a pod fails a step only if
+//! the pod keeps crashing.
 //!
-//! With the health gate, one more step follows if a workload has had no canary pod. It comes last,
-//! because a pause must not follow pods that its author did not choose, and fifty workloads of one
-//! pod must not all go first.
+//! With the health gate, one more step follows if a workload has had no canary pod. This step comes
+//! last for two reasons. A pause must not follow pods that the author of the steps did not choose,
+//! and fifty workloads of one pod each must not all get the candidate first.
 
 use std::borrow::Cow;
 
@@ -57,7 +58,7 @@ struct Tally<'a> {
 }
 
 impl Tally<'_> {
-    /// The verdict of the pods that reject the candidate, of which `allowed` may.
+    /// The verdict when more than `allowed` pods reject the candidate.
     fn refusal(&self, allowed: usize) -> Verdict {
         let (rejected, total) = (self.rejected.len(), self.selected);
         let reasons = rejection_reasons(self.rejected.iter().copied());
@@ -98,7 +99,8 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
         .filter(|(pod, _)| matches(&pod.placement) && pod.health.role != Role::Replaced)
     {
         let state = replica.refers_to(&active.proposal).then_some(replica.state);
-        // A pod that has kept a value of the last rollback refuses any files until it is replaced.
+        // A pod that has kept a value from the last rollback refuses any files until it is
+        // replaced. Its refusal says nothing about this candidate, so the step waits for the pod.
         let is_stuck = state == Some(ReplicaState::Rejected)
             && replica.reload.has_hook_worked
             && victims.is_some_and(|victims| victims.has(pod));
@@ -117,8 +119,8 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
             _ => tally.waiting.push(pod),
         }
     }
-    // Where all pods are Jobs, none may outlive a bake time. One that has succeeded with the
-    // candidate has shown all that it can.
+    // If all pods belong to Jobs, possibly none of them lives as long as a bake time, and the step
+    // would never end. So a pod that has succeeded with the candidate counts as having applied it.
     let matching = || inputs.pods.iter().filter(|pod| matches(&pod.placement));
     if matching().all(|pod| pod.health.lifetime != Lifetime::Service) {
         for pod in matching().filter(|pod| pod.health.lifetime == Lifetime::Succeeded) {
@@ -134,8 +136,8 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
     tally
 }
 
-/// The rules of a step. The one after the last is for the workloads without a canary pod. Under a
-/// strategy without steps, it is the one pod of an offer.
+/// The rules of a step. The index after the last step gives the extra step for workloads that have
+/// had no canary pod. Under a strategy without steps, that extra step tries an offer on one pod.
 #[must_use]
 pub fn rules_of_step(rollout: &Rollout, index: usize) -> Option<Cow<'_, Step>> {
     let of_workloads = || Step {
@@ -163,8 +165,9 @@ pub fn findings_of_step<'a>(
     pods::of_candidate((rollout, head), active, (bake, 0), inputs)
 }
 
-/// When the step's bake time began. The time before the step was resumed does not count, nor that
-/// before an outage, nor the time that the first pod of a release has needed to start.
+/// When the step's bake time began. Only time in which the pods could judge the candidate counts.
+/// So the bake time begins after the step was resumed, after the last outage, and after the first
+/// pod of a release has become ready.
 fn bake_start(active: &ActiveRollout, groups: &Groups<'_>, inputs: &RolloutInputs) -> Timestamp {
     let recorded = inputs
         .baking_since
@@ -189,7 +192,8 @@ pub(super) fn evaluate(
     let Some(rules) = &rules_of_step(rollout, index) else {
         return (RolloutOutcome::Wait, Progress::default());
     };
-    // The pods of earlier steps say nothing about the zone or the nodes of this one.
+    // The pods of earlier steps say nothing about the zone or the nodes that this step names, so
+    // the pods that match this step are also counted by themselves.
     let own = tally(active, rules, inputs);
     let tally = tally(active, &Step::default(), inputs);
     let (total, accepted, rejected) = (tally.selected, tally.applied.len(), tally.rejected.len());
@@ -223,7 +227,8 @@ pub(super) fn evaluate(
         let verdict = tally.refusal(allowed).within(&step_name);
         return (RolloutOutcome::RollBack(verdict), progress);
     }
-    // A pod that crashes on its reload never reports that it has applied the candidate.
+    // A pod that crashes on its reload never reports that it has applied the candidate. So health
+    // is judged now, and not only when all pods have reported.
     let health = pods::of_candidate(
         (rollout, head),
         active,
@@ -292,7 +297,7 @@ struct RunningStep<'a> {
     choice: Choice<'a>,
     health: Finding<'a>,
     sides: Sides,
-    /// Why the step must spare healthy pods.
+    /// Why the step must spare healthy pods: other pods have yet to recover from the last rollback.
     aftermath: Option<String>,
     index: usize,
     /// The bake time, and the time until the time-out, in seconds.
@@ -317,8 +322,8 @@ impl RunningStep<'_> {
         )
     }
 
-    /// The step with the new pods of a release, and without the old ones. Its time begins anew if
-    /// no pod has judged the candidate so far.
+    /// The step with the new pods of a release, and without the pods that they replace. The step's
+    /// time begins anew if it has no canary pod so far.
     fn with_release(&self) -> Option<ActiveRollout> {
         let is_first = self.tally.selected == 0;
         Some(ActiveRollout {
@@ -345,7 +350,7 @@ impl RunningStep<'_> {
         (RolloutOutcome::Wait, progress)
     }
 
-    /// Whether the pods cannot judge the candidate, through no fault of it.
+    /// Whether the pods cannot judge the candidate, for a reason that is not the candidate's fault.
     fn is_held(&self) -> bool {
         self.rollout.health_gate().is_some() && (self.health.is_held() || self.aftermath.is_some())
     }
@@ -374,8 +379,9 @@ impl RunningStep<'_> {
         results
     }
 
-    /// Whether the canary pods work while the others fail. Healthy pods are chosen first, so a few
-    /// that are always down can be most of the others, and must be half of all to count.
+    /// Whether the canary pods work while the other pods fail. Healthy pods are chosen first, so a
+    /// few pods that are always down can be most of the others, and any candidate would look like a
+    /// cure. Pods that are down therefore count only if they are at least half of all pods.
     fn is_cure(&self) -> bool {
         let earlier = self.choice.head.rollout_state.health.cure;
         let has_cured = earlier.is_some_and(|cure| cure.revision == self.active.proposal.revision);
@@ -392,8 +398,8 @@ impl RunningStep<'_> {
     }
 
     /// The verdict of an outage that the step no longer waits out. If the old pods had passed the
-    /// gate, the candidate may have caused it. Otherwise it may be their cure, and stays until the
-    /// deadline.
+    /// gate, the candidate may have caused the outage, so the step waits only briefly. Otherwise
+    /// the candidate may be the cure, so it stays until the deadline.
     fn outage(&self) -> Option<Verdict> {
         let mut gates = self.inputs.gates.values();
         let began_in_this_step = gates.any(|gate| gate.is_shared() && gate.old_passed_at.is_some());
@@ -413,8 +419,8 @@ impl RunningStep<'_> {
         self.sides.shared_gate_failure(patience, self.inputs)
     }
 
-    /// Handles a step without canary pods: they ended, are stale, or none has reported yet. It
-    /// chooses others, because scaling down must not block a rollout.
+    /// Handles a step without canary pods: they have ended, are stale, or none has reported yet.
+    /// The step chooses other pods, because scaling down must not block a rollout.
     fn select_other_pods(&self, rules: &Step, mut progress: Progress) -> Evaluation {
         let Self {
             rollout,
@@ -423,7 +429,8 @@ impl RunningStep<'_> {
             step_name,
             ..
         } = self;
-        // The victims of the last rollback are replaced whatever the candidate does.
+        // Pods that the last rollback has affected are replaced whatever the candidate does. So if
+        // the step had only such pods, their end does not count against the candidate.
         let had_victims = matches!((&active.mode, &inputs.victims),
             (RolloutMode::CanaryPods { pods, .. }, Some(victims))
                 if pods.is_subset(&victims.pods));
@@ -451,7 +458,8 @@ impl RunningStep<'_> {
             progress.message = format!(
                 "{step_name}: choosing other canary pods: the former ones ended or are stale"
             );
-            // The time runs on. Otherwise content that kills its pods would spread from pod to pod.
+            // If the candidate kills its pods, a new deadline for each choice would let it spread
+            // from pod to pod. So the step's time runs on once any pod has had the candidate.
             let since = if was_shown { active.since } else { inputs.now };
             let next = ActiveRollout {
                 mode,
@@ -578,7 +586,8 @@ impl RunningStep<'_> {
             }
             progress.gates_due = gates.due;
             progress.recheck_after = Some(gates.recheck_after);
-            // The pause may end at any time, so the last results count.
+            // A person may end the pause at any time, so the gates are also evaluated as if the
+            // bake time were over, by their latest results.
             unmet = self.gates(self.active.since, 0).unmet;
         }
         progress.awaits_resume =
@@ -634,7 +643,8 @@ impl RunningStep<'_> {
         }
     }
 
-    /// The canary pods so far. The first pods to report decide how they are named.
+    /// The canary pods so far. Until a pod is chosen, the pods that report decide whether the step
+    /// uses a list or a threshold.
     fn chosen(&self) -> RolloutMode {
         if selection::has_pods(&self.active.mode) {
             self.active.mode.clone()

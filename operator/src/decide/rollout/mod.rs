@@ -4,7 +4,8 @@
 //! A new strategy needs a file here and an arm in [`evaluate`] and [`begin`].
 //!
 //! `spec.suspend` pauses a rollout, because a candidate must not time out while nobody may act. A
-//! pin or invalid rules end it, because a candidate must not stay on pods that nobody evaluates.
+//! pin or invalid rules end the rollout, because a candidate must not stay on pods that nobody
+//! evaluates.
 
 pub mod bake;
 mod canary;
@@ -73,12 +74,13 @@ pub fn evaluate(
     if inputs.control.force_promote == Some(revision) {
         return (RolloutOutcome::Accept, progress);
     }
-    // Rejections count during a pause, everything else waits.
+    // The canary pods keep the candidate during a pause, so a rollback does not wait for the end of
+    // the pause. Every other outcome does.
     if matches!(outcome, RolloutOutcome::RollBack(_)) {
         return (outcome, progress);
     }
     if active.since.as_second() > inputs.now.as_second() + Times::CLOCK_SKEW {
-        // The clock was set back. Restart the step's time, or it would last too long.
+        // The clock was set back, and the step would last too long. So its time begins anew.
         return (
             RolloutOutcome::Update(ActiveRollout {
                 since: inputs.now,
@@ -88,7 +90,7 @@ pub fn evaluate(
         );
     }
     if inputs.control.paused != active.paused {
-        // The duration of the pause does not count.
+        // The duration of a pause must not count, so a resumed step begins its time anew.
         let since = if active.paused {
             inputs.now
         } else {
@@ -116,8 +118,8 @@ pub fn evaluate(
     (outcome, progress)
 }
 
-/// Pinned pods cannot run a candidate, so their restarts try the revision after its publication,
-/// under the same gates. Only pause steps come before that.
+/// Pods with fixed content cannot run a candidate. So the candidate is published, and their
+/// restarts try it under the same gates. Only pause steps come before the publication.
 fn for_restarts(
     (rollout, head): (&Rollout, &Head),
     active: &ActiveRollout,

@@ -1,8 +1,9 @@
 //! Records the last revision that has passed its trial, for the configs that wait for it.
 //!
-//! Guarantees that only evidence ends a trial. A bake time that runs out without a pod, or over
-//! pods that fail, leaves it open. So does a first revision, and one that replaces a lost head,
-//! until a pod has been well with it for as long as a change would bake.
+//! Guarantees that only evidence ends a trial. The trial stays open if the bake time runs out
+//! without a pod, or while pods fail. It is also open for a first revision, and for a revision that
+//! replaces a lost published Secret, until a pod has been healthy with that revision for as long as
+//! a change would bake.
 
 use quorate_crds::{DistributedConfigSpec, OpenTrial, Rollout, Span, Strategy, head::Head};
 
@@ -27,8 +28,9 @@ pub fn is_open(head: &Head) -> bool {
     head.last_passed() != Some(head.revision)
 }
 
-/// Whether the steps of the published revision ended early, because it cured failing pods. The
-/// configs that wait for it have no such need, so it has yet to bake for them.
+/// Whether the steps of the published revision ended early, because the revision cured failing
+/// pods. The configs that wait for this config are in no such hurry, so the revision must still
+/// bake before they get it.
 #[must_use]
 pub fn was_cut_short(head: &Head) -> bool {
     (head.rollout_state.health.cure).is_some_and(|cure| cure.revision == head.revision)
@@ -48,7 +50,8 @@ pub fn passes(spec: &DistributedConfigSpec, head: &Head, inputs: &RolloutInputs)
     let bake = rollout.bake_time.or(of_steps).map_or(0, Span::seconds);
     let has_been_well = |Exposure { pod, .. }: &Exposure<'_>| {
         let since = pod.health.changed_at.max(head.decided_at.as_second());
-        // A sidecar that is silent or cut off may still have older files.
+        // A sidecar that is silent or cut off may still have older files, so the health of its pod
+        // does not count for this revision.
         let report = inputs.replicas.get(&pod.uid);
         let has_it = pod.health.origin.is_some()
             || report.map_or(!pod.health.has_sidecar, |report| !report.is_stale());
@@ -72,8 +75,8 @@ pub fn passes(spec: &DistributedConfigSpec, head: &Head, inputs: &RolloutInputs)
         && rejections::excess(rollout, head, inputs).is_none()
 }
 
-/// The trial that is open after an action has made `head` of `before`, which is absent if it was
-/// lost.
+/// The trial that is open after an action has made `head` of `before`. `before` is absent if the
+/// published Secret was lost.
 #[must_use]
 pub fn open_trial(
     spec: &DistributedConfigSpec,
@@ -118,8 +121,8 @@ pub fn open_trial(
     is_untried.then(|| open(passed))
 }
 
-/// Whether the revision that has passed last, or a good one before it, has this content. A pin may
-/// name any other.
+/// Whether the last revision that has passed, or a good revision before it, has this content. A pin
+/// may name any revision, so pinned content needs this check before it counts as passed.
 fn was_good(hash: &str, passed: i64, log: &Log) -> bool {
     good_revisions(passed, log).any(|good| log.get(&good).is_some_and(|entry| entry.hash == hash))
 }

@@ -1,12 +1,14 @@
-//! The strategy Quorum: pods vote on a candidate before any pod publishes it to its files. The head
-//! changes only after enough pods accepted it (the two phases of Paxos, with pods as acceptors).
+//! The strategy Quorum: pods vote on a candidate before any pod writes it to its files. The
+//! published Secret changes only after enough pods have accepted the candidate (the two phases of
+//! Paxos, with pods as acceptors).
 //!
 //! Eligible voters are all pods that were ready when the candidate was created, are ready now, or
-//! have reported before. Silence never counts as consent, and the candidate cannot shrink the
-//! denominator, since no pod runs it.
+//! have reported before. Silence never counts as consent. No pod runs the candidate, so a bad
+//! candidate cannot reduce the number of voters.
 //!
-//! Readiness never removes a voter, or the few ready pods would decide for all during an incident.
-//! A terminating pod keeps its vote too, because pods on unreachable nodes stay in that state.
+//! A pod that loses its readiness stays a voter, or the few ready pods would decide for all during
+//! an incident. A terminating pod keeps its vote too, because pods on unreachable nodes stay in
+//! that state.
 //!
 //! If the candidate came with a release, its new pods vote for the pods that they replace.
 
@@ -23,8 +25,9 @@ use crate::{
 
 /// The report that counts as a pod's vote.
 ///
-/// A pod that is being replaced may refuse what only its successor understands, so a new pod of its
-/// workload votes for it. If none has for a while, its own consent counts, but never its refusal.
+/// A pod that is being replaced may refuse files that only its successor understands. So a new pod
+/// of its workload votes in its place. If no new pod has voted for a while, the old pod's own
+/// consent counts, but its refusal never does.
 fn ballot<'a>(
     pod: &Pod,
     active: &ActiveRollout,
@@ -103,7 +106,7 @@ impl<'a> Votes<'a> {
         message
     }
 
-    /// Why pods rejected it.
+    /// Why pods have rejected the candidate.
     fn reasons(&self) -> String {
         rejection_reasons(self.rejections.iter().copied())
     }
@@ -122,7 +125,8 @@ pub(super) fn evaluate(
         .seconds()
         .saturating_sub(inputs.seconds_since(active.since));
     let (outcome, message) = if total == 0 {
-        // Without voters nobody is late. Restart the time, so that new pods get all of it.
+        // Without voters, nobody is late, and pods that come later would find the deadline used up.
+        // So the time begins anew whenever half of it has passed.
         let outcome = if remaining * 2 < deadline.seconds() {
             RolloutOutcome::Update(ActiveRollout {
                 since: inputs.now,

@@ -1,4 +1,4 @@
-//! Keeps what a head records of its pods in step with its revision and its rollout.
+//! Keeps what the published Secret records about pods in step with its revision and its rollout.
 
 use quorate_crds::{
     ActiveRollout, CONFIRMATION_SECONDS, Fallbacks, HealthState, PodSet, Rollout, RolloutMode,
@@ -11,10 +11,10 @@ use crate::decide::{
     pods::{is_unhealthy, usual_exits},
 };
 
-/// The most pods that a head names as unhealthy.
+/// The most pods that the published Secret names as unhealthy.
 const MAX_UNHEALTHY: usize = 1000;
 
-/// Completes a head that is about to be written. Each write confirms a canary step.
+/// Completes a published Secret that is about to be written. Each write confirms a canary step.
 pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs: &RolloutInputs) {
     let is_new = before.is_none_or(|before| before.revision != head.revision);
     let is_change = is_new && before.is_some() && head.restored.is_none();
@@ -30,7 +30,9 @@ pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs:
         && earlier.is_some_and(|active| Some(active.proposal.revision) == state.superseded);
     let is_idle = state.rollout.is_none() && !is_superseded;
     let health = &mut *state.health;
-    // Only the next candidate inherits the canary pods, and it follows within moments.
+    // Only the next candidate may inherit the canary pods of an interrupted rollout, and that
+    // candidate follows within moments. So a new revision, or a write without a rollout, drops
+    // them.
     health
         .interrupted
         .take_if(|_| is_new || (is_idle && earlier.is_none()));
@@ -75,8 +77,8 @@ fn has_only_holds(fallbacks: &Fallbacks) -> bool {
     fallbacks.pods.values().all(|own| own.is_hold)
 }
 
-/// The canary pods of a candidate that is replaced. If they came from an `earlier` candidate that
-/// had not passed its first step either, their trial began then.
+/// The canary pods of a candidate that is being replaced. If they were inherited from an `earlier`
+/// candidate and are still in the first step, their trial keeps its earlier start.
 fn interrupted(active: &ActiveRollout, earlier: Option<PodSet>) -> Option<PodSet> {
     let RolloutMode::CanaryPods { step, pods } = &active.mode else {
         return None;
@@ -97,7 +99,8 @@ fn unhealthy(inputs: &RolloutInputs) -> Option<PodSet> {
     (!inputs.pods.is_empty() && set.pods.len() <= MAX_UNHEALTHY).then_some(set)
 }
 
-/// A pause has no limit, since a person has taken over.
+/// Whether the present step needs to be confirmed in time. A pause does not, because a person has
+/// taken over.
 fn has_limit(rollout: &Rollout, active: &ActiveRollout) -> bool {
     let step = (active.mode.step()).and_then(|index| rules_of_step(rollout, index));
     !active.paused && step.is_some_and(|step| step.pause.is_none())
@@ -108,7 +111,7 @@ fn has_limit(rollout: &Rollout, active: &ActiveRollout) -> bool {
 pub enum Confirmation {
     /// Nothing.
     Holds,
-    /// A write of the head.
+    /// A write of the published Secret.
     Due,
     /// The pods may have left the candidate, so the step must begin anew.
     Lapsed,

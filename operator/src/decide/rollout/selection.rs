@@ -1,6 +1,7 @@
-//! Chooses the canary pods of a step among those that follow the head now, in the order of their
-//! ranks, and healthy ones first. A canary pod stays one, also for the candidate that replaces its
-//! own. While pods have not recovered from the last rollback, only they are chosen.
+//! Chooses the canary pods of a step among the pods that follow the published Secret now. Healthy
+//! pods come first, in the order of their ranks. A canary pod stays a canary pod, even if a newer
+//! candidate replaces its candidate. While pods have not recovered from the last rollback, only
+//! those pods are chosen.
 //!
 //! If the candidate came with a release, its new pods join each step, and the pods that they
 //! replace are never chosen.
@@ -21,7 +22,8 @@ use crate::{
     store::{Pod, ReplicaReport, health::Role},
 };
 
-/// The longest list of canary pods: 150 kB of the 256 KiB that the head's annotations may have.
+/// The longest list of canary pods. It takes 150 kB of the 256 KiB that the annotations of the
+/// published Secret may have.
 const MAX_LISTED: usize = 10_000;
 
 /// The most pods for which a rollout lists its canary pods although no step requires that. Every
@@ -30,7 +32,9 @@ const LISTED_BY_DEFAULT: usize = 1000;
 
 /// The first step, before it has chosen pods.
 pub(super) fn nobody(rollout: &Rollout, inputs: &RolloutInputs) -> RolloutMode {
-    // A threshold also takes in pods outside the selector, which a pause must not allow.
+    // A threshold on ranks would also give the candidate to pods outside the selector, which a
+    // pause must not allow. So a rollout with a pause lists its pods, as does a rollout with
+    // targeted steps or with pods that have a role in a release.
     let needs_list = rollout
         .steps
         .iter()
@@ -39,7 +43,8 @@ pub(super) fn nobody(rollout: &Rollout, inputs: &RolloutInputs) -> RolloutMode {
             .pods
             .iter()
             .any(|pod| pod.health.role != Role::Ordinary);
-    // Every sidecar that reports this time understands lists.
+    // An older sidecar may not understand a list of pods. Every sidecar that reports `applied_at`
+    // does, so a list is optional only if all pods with files report that field.
     let mut with_files = inputs
         .following()
         .filter(|(_, report)| report.running_revision.is_some());
@@ -79,18 +84,20 @@ pub(super) struct Choice<'a> {
 /// How well a pod suits as a canary, best first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Fitness {
-    /// It has tried the candidate that this one replaces, or has refused the values of this offer.
-    /// So no second pod is put at risk, and a second edit cannot hide what the first has done. Or
-    /// it belongs to the release that the candidate came with, and is down without it.
+    /// The pod has tried the candidate that this candidate replaces, or has refused the values of
+    /// this offer. Choosing it again puts no second pod at risk, and keeps a second edit from
+    /// hiding what the first edit has done. A new pod of a release that is down without the
+    /// candidate is involved too.
     Involved,
     Healthy,
-    /// It would say little about the candidate.
+    /// The pod has trouble already, so it would say little about the candidate.
     Impaired,
 }
 
 impl Choice<'_> {
     /// Whether the first step, which began at this time, must not choose pods yet. If the candidate
-    /// is for a release, an old pod may crash on it just while that release ends its peer.
+    /// is meant for a release, an old pod may crash on it just while the release ends another old
+    /// pod. So the step waits while the first pod of a release may still come.
     pub fn awaits_release(self, since: Timestamp) -> bool {
         let state = &self.head.rollout_state;
         let has_its_pods = state.comes_with_release(&self.proposal.hash)
@@ -124,8 +131,8 @@ impl Choice<'_> {
         }
     }
 
-    /// Whether a pod has the candidate because of its pod spec, and so takes no place in a step. It
-    /// has started on it, or does not work without it.
+    /// Whether a pod gets the candidate because of its pod spec, and so does not count toward the
+    /// size of a step. Such a pod has started on the candidate, or does not work yet.
     fn joins_by_release(self, pod: &Pod, report: &ReplicaReport) -> bool {
         let Some(template) = pod.health.template.as_ref() else {
             return false;
@@ -168,8 +175,9 @@ impl Choice<'_> {
         (mode != active.mode).then_some(mode)
     }
 
-    /// Adds the pods for whose recovery from the last rollback a step waits. They may lack nothing
-    /// but the candidate, as when their password has been revoked.
+    /// Adds the pods that the step waits for, because they have not recovered from the last
+    /// rollback. The candidate may be all that they need, for example if their password was
+    /// revoked.
     pub fn with_awaited_pods(self, mut mode: RolloutMode, rules: &Step) -> RolloutMode {
         let matches = rules.matcher();
         let awaited = Victims::of(self.inputs)
@@ -203,7 +211,8 @@ impl Choice<'_> {
         let needed = rules.size(ranked.len());
         let victims = Victims::of(inputs);
         if victims.is_some_and(Victims::are_most_pods_down) {
-            // The few pods that still serve are not put at risk before the others.
+            // Most pods are down since the last rollback, and a bad candidate could break the few
+            // that still serve. So the pods that are not ready are chosen first.
             let ready: BTreeSet<_> = inputs
                 .pods
                 .iter()
@@ -216,15 +225,17 @@ impl Choice<'_> {
             return add(mode, index, (&ranked, needed), inputs);
         };
         let down: BTreeSet<_> = victims.down().map(|pod| &pod.uid).collect();
-        // A threshold would take in healthy pods too.
+        // While pods have not recovered from the last rollback, only those pods may try the
+        // candidate. A threshold on ranks would also give it to healthy pods, so a step that has no
+        // list chooses nobody.
         let is_list = matches!(mode, RolloutMode::CanaryPods { .. });
         ranked.retain(|(.., uid)| is_list && needed > 0 && down.contains(uid));
         add(mode, index, (&ranked, ranked.len()), inputs)
     }
 }
 
-/// Whether a step may choose a pod. One that needs the content of its own release would fail on any
-/// other candidate, so it is chosen only if it is down and no other pod can be.
+/// Whether a step may choose a pod. A pod that needs the content of its own release would fail on
+/// any other candidate. So such a pod is chosen only if it is down and no ordinary pod is ready.
 fn may_try(pod: &Pod, inputs: &RolloutInputs) -> bool {
     let can_judge = |other: &Pod| other.ready && other.health.role == Role::Ordinary;
     match pod.health.role {
@@ -234,8 +245,9 @@ fn may_try(pod: &Pod, inputs: &RolloutInputs) -> bool {
     }
 }
 
-/// Whether a step that has lost its canary pods must wait for their successors. The candidate may
-/// be why somebody has deleted them, so it must not go to the last pod of a workload that serves.
+/// Whether a step that has lost its canary pods must wait for their successors. Somebody may have
+/// deleted those pods because the candidate broke them. So the candidate must not go to the last
+/// serving pod of a workload while another pod is on its way.
 pub(super) fn awaits_successor(
     active: &ActiveRollout,
     next: &RolloutMode,
