@@ -1,6 +1,6 @@
-//! Weighs a gate's answer about the pods with a change against that about the old ones, and
-//! remembers how those of a protected workload did before a trial, since they may be gone when it
-//! begins.
+//! Weighs a gate's answer about the pods with a change against its answer about the old pods. The
+//! old pods of a protected workload may be gone when a trial begins, so their answers from before
+//! the trial are remembered.
 
 use jiff::Timestamp;
 use quorate_crds::{Gate, head::hex};
@@ -34,23 +34,23 @@ pub struct Answers {
     pub are_old_pods_down: bool,
     /// Whether the gate has failed before the trial.
     pub has_failed_before: bool,
-    /// Whether it counts even if the old pods have failed it from the start.
+    /// Whether the gate counts even if the old pods have failed it from the start.
     pub is_required: bool,
-    /// Whether it has passed earlier and still reaches a pod, so that a failure is no fault of the
-    /// gate.
+    /// Whether the gate has passed earlier and still reaches a pod, so that a failure is not the
+    /// fault of the gate itself.
     pub is_sound: bool,
-    /// Whether the trial has only just begun, so that a failure of the old pods is older.
+    /// Whether the trial has only just begun, so that a failure of the old pods predates the trial.
     pub is_first_look: bool,
     /// The new pods that are so young that their proxies may still be starting.
     pub warming_up: Vec<String>,
-    /// For how many seconds the silence of any other is only a suspicion.
+    /// For how many seconds the silence of any other pod is only a suspicion.
     pub patience: i64,
     /// The gate's [`digest`].
     pub digest: String,
 }
 
 impl Answers {
-    /// Adds them to what is known of the gate.
+    /// Adds these answers to what is known of the gate.
     pub fn add_to(self, state: &mut GateState, now: Timestamp) {
         state.asked_at = Some(now);
         if let Some(has_passed) = self.old_pass {
@@ -115,7 +115,8 @@ impl Case<'_> {
         gates
     }
 
-    /// Since when the workload rests on content that has worked.
+    /// Since when the workload has been at rest: on content that has worked, and not in a bake
+    /// time.
     fn at_rest_since(&self) -> Option<Timestamp> {
         let proof = proofs::of_content(self.head, &self.head.hash, self.inputs.code()?)?;
         let restarted_at = self.inputs.workload.as_ref()?.template_seen_at;
@@ -131,8 +132,8 @@ impl Case<'_> {
         (answers.at > since).then_some(answers)
     }
 
-    /// Has each gate ask the pods of a workload at rest, until it passes. A restart may have
-    /// brought another image under the same tag, so its pods are asked too.
+    /// Has each gate ask the pods of a workload at rest, until the gate passes. A restart may bring
+    /// another image under the same tag, so the pods are asked again after a restart.
     #[must_use]
     pub fn with_gates_at_rest(&self, mut decision: Decision) -> Decision {
         if self.at_rest_since().is_some() && !self.inputs.wants_no_pods() {

@@ -1,6 +1,6 @@
-//! Judges a published change by its gates `metrics` when the old pods are gone.
+//! Judges a published change by its `metrics` gates when the old pods are gone.
 //!
-//! Guarantees that requests which fail without a known cause are reported, and take nothing back.
+//! Guarantees that requests which fail without a known cause are reported, and roll nothing back.
 
 use quorate_crds::{Gate, RollbackCause, Span, Strategy};
 
@@ -35,8 +35,9 @@ pub fn unexplained_failure(case: &Case<'_>) -> Option<Kept> {
         .find_map(describe)
 }
 
-/// Lets the comparisons go on in the observation period, unless `action` changes something. A
-/// canary behind long-lived connections gets its first requests when the old pods are gone.
+/// Lets the comparisons go on in the observation period, unless `action` changes something. Behind
+/// long-lived connections, a canary gets its first requests only when the old pods are gone, so the
+/// bake time alone could miss its errors.
 #[must_use]
 pub fn observe(case: &Case<'_>, action: Action) -> Decision {
     let inputs = case.inputs;
@@ -44,7 +45,8 @@ pub fn observe(case: &Case<'_>, action: Action) -> Decision {
     let is_chosen = inputs.control.force_promote == Some(case.head.revision);
     let stays = matches!(action, Action::NoOp(_) | Action::Block(_));
     let is_judged = stays && is_change && !is_chosen && !inputs.is_held && !inputs.is_aside();
-    // After a later candidate, the gates have said nothing about the published revision.
+    // Once a later candidate has been tried, the results of the gates are about that candidate.
+    // They must not count against the published revision.
     let is_newest = case.head.rollout_state.highest <= case.head.revision;
     if !is_judged || !is_newest {
         return action.into();
@@ -54,7 +56,7 @@ pub fn observe(case: &Case<'_>, action: Action) -> Decision {
     let is_observed = inputs.timeline(&case.rollout, case.head).phase(arrival) == Phase::Observed;
     let gates = with_implied(&case.rollout.gates, inputs);
     let followed = gates.iter().filter_map(|gate| Followed::of(case, gate));
-    // Requests that keep failing are reported for as long as they do.
+    // Requests that keep failing are reported even after the observation period.
     let followed: Vec<_> = followed
         .filter(|gate| is_observed || gate.is_failing())
         .collect();
@@ -89,14 +91,16 @@ struct Followed<'a> {
 }
 
 impl<'a> Followed<'a> {
-    /// A comparison that has stopped does not begin again, since its baseline is outdated or lost.
+    /// Returns `None` for a comparison that has stopped. Its baseline is outdated or lost, so the
+    /// comparison does not begin again.
     fn of(case: &Case<'a>, gate: &'a Gate) -> Option<Self> {
         gate.metrics.as_ref()?;
         let state = case.inputs.gates.get(&gate.name)?;
         let (checked_at, _) = *state.last.as_ref()?;
         let age = case.inputs.seconds_since(checked_at);
         let oldest = gate.interval().seconds() + Times::GATE_ANSWER_AGE.cast_unsigned();
-        // The last step of a Canary has compared this revision before its publication.
+        // A check from before the publication is usually about other content. Under Canary it
+        // counts, because the last step has compared this same revision.
         let is_about_it =
             checked_at >= case.head.decided_at || case.rollout.strategy == Strategy::Canary;
         (is_about_it && age < oldest).then_some(Self { gate, state, age })
@@ -117,7 +121,8 @@ impl<'a> Followed<'a> {
         interval.saturating_sub(self.age)
     }
 
-    /// A check that could not be made, as for a missing Secret, says nothing about the change.
+    /// Only a result that is worse than the baseline gives a verdict. A check that could not be
+    /// made, for example because a Secret is missing, says nothing about the change.
     fn verdict(&self) -> Option<Verdict> {
         let Some(error @ GateError::Worse(_)) = self.state.error() else {
             return None;

@@ -1,9 +1,10 @@
-//! Gives a pod that cannot start on the published revision content that is known to start, as a
-//! boot loader falls back to its other slot. A reload proves only that a running process survives.
+//! Gives older content to a pod that cannot start on the published revision, as a boot loader falls
+//! back to its other slot. A reload shows only that a running process survives the files, so the
+//! older content must have a record of a successful start.
 //!
-//! Guarantees that the pod has the images and commands that started on that content, that no
-//! Secret has changed since, and that running pods stay as they are. A pod that fails alike returns
-//! to the published revision.
+//! Guarantees that the pod has the images and commands that have started on the older content, that
+//! no Secret has changed since, and that running pods stay as they are. A pod that fails on the
+//! older content too returns to the published revision.
 
 use std::collections::BTreeSet;
 
@@ -22,10 +23,10 @@ use crate::{
     store::{Pod, ReplicaReport, health::Role},
 };
 
-/// The most starts that a head records.
+/// The most successful starts that the published Secret records.
 const MAX_STARTS: usize = 32;
 
-/// The most pods that a head names.
+/// The most pods with older content that the published Secret names.
 const MAX_PODS: usize = 1000;
 
 fn update(head: &Head, change: impl FnOnce(&mut RolloutState)) -> Action {
@@ -34,7 +35,7 @@ fn update(head: &Head, change: impl FnOnce(&mut RolloutState)) -> Action {
     Action::UpdateRollout(Box::new(state))
 }
 
-/// The pod since it got the files of this revision; `None` if it has others.
+/// The pod since it got the files of this revision; `None` if it has other files.
 fn with_files<'a>(pod: &'a Pod, report: &ReplicaReport, revision: i64) -> Option<Exposure<'a>> {
     let since = report.switched_at()?;
     report
@@ -46,7 +47,8 @@ fn is_known(head: &Head, code: &str) -> bool {
     proofs::starts(head, Some(code)).any(|known| known.hash == head.hash)
 }
 
-/// Records that some code has started on the published revision, beside its start before that.
+/// Records that a pod spec has started on the published revision. The previous record of that pod
+/// spec is kept too.
 #[must_use]
 pub fn record_start(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     let inputs = context.inputs;
@@ -76,7 +78,8 @@ pub fn record_start(context: &DecisionInput<'_>, head: &Head) -> Option<Action> 
         in_use.contains(known.code.as_str()) && (known.code != code || own == 1)
     });
     if starts.len() >= MAX_STARTS {
-        // Dropping a start on this content would have it recorded again, without end.
+        // If a start on the published content were dropped, the next run would record it again,
+        // without end. So only a start on other content makes room.
         starts.remove(starts.iter().rposition(|known| known.hash != head.hash)?);
     }
     starts.insert(0, new);
@@ -94,7 +97,7 @@ pub fn in_use(head: &Head) -> BTreeSet<i64> {
         .collect()
 }
 
-/// The revisions that pods have or may get in its place.
+/// The revisions that pods have, or may get, in place of the published revision.
 #[must_use]
 pub fn needed(head: &Head) -> BTreeSet<i64> {
     let mut codes = BTreeSet::new();
@@ -106,7 +109,7 @@ pub fn needed(head: &Head) -> BTreeSet<i64> {
         .collect()
 }
 
-/// Moves pods to older content, or back.
+/// Moves pods to older content, or back to the published revision.
 #[must_use]
 pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     let (inputs, health) = (context.inputs, &head.rollout_state.health);
@@ -147,7 +150,7 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     (next != before).then(|| update(head, |state| state.health.fallbacks = Some(next)))
 }
 
-/// What one pod is to have.
+/// The next state of one pod's fallback; `None` if the pod just follows the published revision.
 fn follow(
     context: &DecisionInput<'_>,
     head: &Head,
@@ -156,7 +159,8 @@ fn follow(
 ) -> Option<Fallback> {
     let inputs = context.inputs;
     let code = pod.health.code.as_deref();
-    // Another pod has started on the published revision, or a person has chosen it.
+    // No pod falls back if its pod spec has started on the published revision, because the content
+    // is then not at fault. Nor does it if a person has chosen the revision with a pin.
     if code.is_some_and(|code| is_known(head, code)) || context.spec.pin.is_some() {
         return None;
     }
@@ -212,8 +216,8 @@ pub fn of_pod(head: &Head, pod: &Pod, inputs: &RolloutInputs) -> Option<i64> {
     (report.has_files_of(revision) && !head.rollout_state.holds(&pod.uid)).then_some(revision)
 }
 
-/// Why the published revision is suspect: older content has started two pods that it did not, or
-/// most pods of a workload.
+/// Why the published revision is suspect: pods that could not start on it have started on older
+/// content. That takes two such pods, or the only pod of a workload.
 pub(super) fn suspicion(head: &Head, inputs: &RolloutInputs) -> Option<Verdict> {
     let all = head.rollout_state.health.fallbacks.as_ref()?;
     let has_started = |pod: &&Pod| {

@@ -60,7 +60,7 @@ impl GateResults {
 }
 
 impl Bake<'_> {
-    /// Evaluates the last result of each gate. A suspect one holds the revision until it `is_late`.
+    /// Evaluates the last result of each gate. A suspect gate holds the revision until `is_late`.
     #[must_use]
     pub fn evaluate(&self, gates: &[Gate], is_late: bool, inputs: &RolloutInputs) -> GateResults {
         let remaining = self
@@ -81,8 +81,9 @@ impl Bake<'_> {
                     .then(|| format!("not ready: {unready}"))
             } else {
                 results.recheck_after = results.recheck_after.min(self.interval(gate, inputs));
-                // A pod's silence turns into a failure by itself, so only a comparison needs the
-                // deadline.
+                // A comparison could stay suspect forever, so the deadline ends the wait for it.
+                // Other gates need no deadline, because a pod's silence turns into a failure by
+                // itself.
                 let may_wait = !is_late || gate.metrics.is_none();
                 let suspicion = may_wait.then(|| self.suspicion(gate, inputs, &mut results));
                 suspicion
@@ -96,8 +97,9 @@ impl Bake<'_> {
         results
     }
 
-    /// The seconds between two checks. A verdict on metrics needs several, even in a short time,
-    /// and the old pods of a protected workload may be gone after the settle time.
+    /// The seconds between two checks. A verdict on metrics needs several checks, even in a short
+    /// bake time. The old pods of a protected workload may be gone after the settle time, so they
+    /// are checked each second until then.
     fn interval(&self, gate: &Gate, inputs: &RolloutInputs) -> u64 {
         let is_settling = inputs.workload.is_some()
             && inputs.seconds_since(self.since) < Times::DEFAULT_SETTLE_TIME.seconds();
@@ -150,7 +152,8 @@ impl Bake<'_> {
             Some((at, Err(error @ (GateError::Shared(_) | GateError::Failing(_))))) => {
                 (error.to_string(), is_old(at))
             }
-            // A port that does not answer must cost no time, and the comparison goes on anyway.
+            // A metrics port that does not answer must not delay the change. So an inconclusive
+            // comparison does not extend the bake time, and goes on afterwards.
             Some((at, Err(GateError::Inconclusive(_)))) if is_over && gate.metrics.is_some() => {
                 results.due.extend(is_old(at).then(|| gate.name.clone()));
                 return None;
@@ -159,7 +162,8 @@ impl Bake<'_> {
                 if is_over && at.as_second() >= end {
                     return None;
                 }
-                // A result from within the bake time is not final.
+                // The pods may still fail in the rest of the bake time, so the gate must pass once
+                // more after its end.
                 let reason = "will be checked again after the bake time";
                 (reason.into(), is_over || is_old(at))
             }

@@ -1,7 +1,8 @@
-//! Asks the gates about the old content after one of them has rolled back the change of a config.
+//! Asks the gates about the old content after a gate has rolled back the change of a config.
 //!
-//! A gate also fails in an outage that leaves all pods ready. Only its answers on the old content
-//! tell such an outage from a bad change, and show when it is over.
+//! A gate also fails in an outage that leaves all pods ready, and a good change would then stay
+//! rolled back. Only the gate's answers about the old content tell such an outage from a bad
+//! change, and show when the outage is over.
 
 use quorate_crds::{ContentStanding, Gate, RejectedContent, RollbackCause, head::Head};
 
@@ -11,7 +12,8 @@ use crate::{
     store::GateState,
 };
 
-/// The last rollback of a config without a trial, if gates may still bring its content back.
+/// The last rollback of a config that has no trial running, if gates may still bring the rejected
+/// content back.
 #[must_use]
 pub fn open_rollback<'a>(head: &'a Head, inputs: &RolloutInputs) -> Option<&'a RejectedContent> {
     let state = &head.rollout_state;
@@ -90,15 +92,16 @@ impl<'a> OldContent<'a> {
     }
 }
 
-/// Has the gates asked for as long as their answers can bring the content of the last rollback
-/// back.
+/// Keeps asking the gates for as long as their answers can bring back the content of the last
+/// rollback.
 #[must_use]
 pub fn ask(case: &Case<'_>, mut decision: Decision) -> Decision {
     let is_held = matches!(decision.action, Action::Block(BlockReason::RolledBack(_)));
     let Some(old) = OldContent::of(case).filter(|old| is_held && !old.gates.is_empty()) else {
         return decision;
     };
-    // An outage may reach the old pods some seconds after the new ones.
+    // An outage may reach the old pods some seconds after the new pods. So a gate that passes right
+    // after the rollback settles nothing, and is asked again.
     let is_fresh = case.inputs.now.as_second() - old.since < Times::OUTAGE_SPREAD;
     let is_undecided = is_fresh || !old.is_passing();
     if !is_undecided && !case.withholds_secrets() {

@@ -18,18 +18,19 @@ use crate::{
     store::{Log, Pod, ReplicaReport},
 };
 
-/// The most proofs that a head keeps.
+/// The most records of a successful start that the published Secret keeps.
 const MAX_PROOFS: usize = 8;
 
 /// Whether the published revision is good to roll back to.
 ///
-/// All pods must run it, or have left it for the candidate, except for the tolerated number of
-/// rejections. Not having rejected it yet is not enough, since pods may not have read it yet. Pods
-/// that cannot follow the head do not count. Without any pods, a revision is good when its deadline
-/// has passed. Restarts must have succeeded, and the pods must not have failed with it.
+/// All pods must run the revision, or have left it for the candidate, except for the tolerated
+/// number of rejections. A lack of rejections is not enough, because the pods may not have read the
+/// revision yet. Pods that cannot follow the published Secret do not count. Without any pods, a
+/// revision is good when its deadline has passed. Restarts must have succeeded, and the pods must
+/// not have failed with the revision.
 #[must_use]
 pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
-    // Its gates may still fail.
+    // A revision in its bake time is not good yet, because its gates may still fail.
     if head.rollout_state.baking_since.is_some() {
         return false;
     }
@@ -40,7 +41,8 @@ pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
         return false;
     }
     let (total, rejections) = rejections(head, inputs);
-    // A pin may name any revision, so only a rollback is good before pods have run it.
+    // A rollback restores good content, so that content is good before pods have run it again. A
+    // pin may name any revision, so pinned content must pass the checks below.
     if head.restored.is_some() && head.restored == head.last_good {
         return rejections.len() <= rollout.max_rejected().at_most(total);
     }
@@ -78,9 +80,8 @@ pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     running > 0 && running + rollout.max_rejected().at_most(following.len()) >= following.len()
 }
 
-/// Whether pods run a revision of the log, after the head was lost. As many as may reject it may
-/// run an older one. Pods that cannot follow the head anyway do not count, nor do those without
-/// files.
+/// Whether pods run a revision of the history, after the published Secret was lost. Up to
+/// `maxRejected` pods may run an older revision. Pods that are stale or have no files do not count.
 #[must_use]
 pub fn is_running(rollout: &Rollout, revision: i64, inputs: &RolloutInputs) -> bool {
     let running: Vec<i64> = inputs
@@ -99,8 +100,8 @@ fn has_lasted(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
         || rollout.bake_time.is_some_and(|time| age >= time.seconds())
 }
 
-/// The good revisions in the log, from the good revision `newest` down. Each entry names the one
-/// that was good before it.
+/// The good revisions in the history, from the good revision `newest` down. Each entry of the
+/// history names the revision that was good before it.
 pub fn good_revisions(newest: i64, log: &Log) -> impl Iterator<Item = i64> {
     let named = log.values().filter_map(|entry| entry.last_good);
     let good: BTreeSet<i64> = named.chain([newest]).collect();
@@ -115,14 +116,14 @@ pub(super) fn restorable(head: &Head, log: &Log) -> Option<i64> {
     good.filter(|good| log.get(good).is_some_and(|entry| entry.hash != head.hash))
 }
 
-/// Whether a verdict on the published revision could take its content back.
+/// Whether a verdict on the published revision could roll its content back.
 #[must_use]
 pub fn has_way_back(head: &Head, log: &Log, inputs: &RolloutInputs) -> bool {
     restorable(head, log).is_some_and(|good| suits(good, head, log, inputs))
 }
 
-/// The revision before the last change. Content that no pod has worked with is a part of that
-/// change.
+/// The revision before the last change. Content with which no pod has worked counts as a part of
+/// that change, and is skipped.
 #[must_use]
 pub fn before_last_change(head: &Head, log: &Log) -> Option<i64> {
     let kept = log.iter().map(|(number, entry)| undo::Revision {
@@ -147,9 +148,10 @@ pub(super) fn suits(revision: i64, head: &Head, log: &Log, inputs: &RolloutInput
     known.is_none_or(|(code, entry)| proofs::of_content(head, &entry.hash, code).is_some())
 }
 
-/// Whether the observation period of a revision is over. The first one is no change, and restored
-/// content is as old as its source. The pods of a protected workload are observed only until the
-/// next change replaces them.
+/// Whether the observation period of a revision is over. The first revision is not a change, so it
+/// needs no observation. Restored content has passed if the revision that it was restored from has
+/// passed. For a protected workload, only the time until the next change counts, because that
+/// change replaces the pods.
 fn has_passed(revision: i64, bake: u64, log: &Log, inputs: &RolloutInputs) -> bool {
     log.get(&revision).is_none_or(|entry| {
         let source = entry.restored.filter(|source| *source < revision);
@@ -163,8 +165,8 @@ fn has_passed(revision: i64, bake: u64, log: &Log, inputs: &RolloutInputs) -> bo
     })
 }
 
-/// The revisions that a rollback may restore: the newest good one and, if that is still under
-/// observation, the newest that has passed it.
+/// The revisions that a rollback may restore. The first is the newest good revision. If that
+/// revision is still under observation, the second is the newest whose observation is over.
 #[must_use]
 pub fn choices(rollout: &Rollout, head: &Head, log: &Log, inputs: &RolloutInputs) -> Vec<i64> {
     let Some(newest) = restorable(head, log) else {
@@ -189,8 +191,8 @@ pub(super) fn with_proof(state: &RolloutState, new: Option<Proof>) -> RolloutSta
     }
 }
 
-/// Records that the pods of a protected workload work with the published content, once it does not
-/// bake.
+/// Records a successful start of a protected workload's pods on the published content, once the
+/// bake time is over.
 #[must_use]
 pub fn record_proof(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<Action> {
     let (state, code) = (&head.rollout_state, inputs.code()?);

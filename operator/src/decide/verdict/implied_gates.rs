@@ -1,5 +1,5 @@
-//! The gates that pods bring along. They are no part of a rollout's plan, so pods that begin or
-//! cease to imply one do not restart it.
+//! The gates that pods imply by their own settings. These gates are not part of a rollout's plan,
+//! so the rollout does not restart when pods begin or cease to imply a gate.
 
 use std::borrow::Cow;
 
@@ -13,11 +13,11 @@ pub const COMMAND: &str = "gateCommand";
 /// The name of the gate for the metrics that pods declare.
 pub const ERROR_RATE: &str = "errorRate";
 
-/// The tolerance of that gate, in percentage points. Nobody has asked for it, so it acts only on a
-/// gross difference.
+/// The tolerance of the error rate gate, in percentage points. Nobody has asked for this gate, so
+/// it acts only on a gross difference.
 const GROSS: f64 = 10.0;
 
-/// Adds to a config's gates those that its pods imply, unless it has one of the same kind.
+/// Adds the gates that a config's pods imply, unless the config has a gate of the same kind.
 #[must_use]
 pub fn with_implied<'g>(own: &'g [Gate], inputs: &RolloutInputs) -> Cow<'g, [Gate]> {
     let pinned = inputs.staying_pinned().filter(|pod| pod.is_current);
@@ -55,8 +55,8 @@ pub fn with_implied<'g>(own: &'g [Gate], inputs: &RolloutInputs) -> Cow<'g, [Gat
 }
 
 /// Whether a gate blocks a change even if the old pods have never passed it. Protection is turned
-/// on for many workloads at once, and nobody has asked for the comparison of error rates, so
-/// neither may fail a good deploy for a gate that does not fit.
+/// on for many workloads at once, and nobody has asked for the comparison of error rates. In both
+/// cases a gate may not fit the application and would fail good deploys, so it is not required.
 #[must_use]
 pub fn is_required(gate: &Gate, inputs: &RolloutInputs) -> bool {
     inputs.workload.is_none() && gate.name != ERROR_RATE

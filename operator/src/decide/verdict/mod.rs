@@ -1,12 +1,13 @@
 //! Judges a published revision, and chooses the remedy.
 //!
 //! 1. A [`Case`] turns what pods, gates and people say into at most one [`Verdict`].
-//! 2. [`Case::remedy`] answers it with the mildest [`Remedy`] that ends the damage.
-//!    A release that has failed is halted first, so that its tool can fail.
-//! 3. [`returns`] says when content that was taken back is tried again.
+//! 2. [`Case::remedy`] answers the verdict with the mildest [`Remedy`] that ends the damage. A
+//!    release that has failed is halted first, so that its deploy tool can fail.
+//! 3. [`returns`] says when content that was rolled back is tried again.
 //!
-//! Guarantees that a later change does not hide an earlier one: a revision stays under observation
-//! beside a candidate, and a late failure goes back to content that has passed its own observation.
+//! Guarantees that a later change does not hide the failure of an earlier change. A revision stays
+//! under observation while a candidate is tried, and a late failure rolls back to content that has
+//! passed its own observation.
 
 pub mod archive;
 pub mod baseline;
@@ -51,7 +52,7 @@ pub struct Case<'a> {
 }
 
 impl<'a> Case<'a> {
-    /// The case of this head.
+    /// The case of this published revision.
     #[must_use]
     pub fn new(context: &'a DecisionInput<'a>, head: &'a Head) -> Self {
         Self {
@@ -110,8 +111,9 @@ impl<'a> Case<'a> {
         if inputs.control.abort == Some(head.revision) {
             return Some(Verdict::aborted());
         }
-        // Other gates end by their failure limit. A deadline would blame them for an absent
-        // operator.
+        // The deadline applies only while pods are not ready. Other gates end by their failure
+        // limit, because a deadline would blame the change for the time in which the operator was
+        // absent.
         let deadline = self.rollout.progress_deadline();
         let is_late = gates.has_unready_pods
             && inputs.seconds_since(bake.since) >= bake.seconds + deadline.seconds();
@@ -150,7 +152,8 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Whether pinned pods work with the revision, and all that are down have no node.
+    /// Whether some pods with fixed content work with the revision, and all that are down lack a
+    /// node.
     fn lacks_only_nodes(&self) -> bool {
         let staying = || self.inputs.staying_pinned();
         let down = || staying().filter(|pinned| !pinned.pod.ready);
@@ -159,8 +162,9 @@ impl<'a> Case<'a> {
             && down().all(|pinned| Stage::of(&pinned.pod) == Stage::Stranded)
     }
 
-    /// The verdict of grave failures in the observation period, and of a restart that cannot
-    /// succeed. There is none without a way back, since the status shows such failures anyway.
+    /// The verdict of grave failures in the observation period, or of a restart that cannot
+    /// succeed. Without a revision to roll back to there is no verdict, because the status shows
+    /// such failures anyway.
     #[must_use]
     pub fn verdict_of_health(&self) -> Option<Verdict> {
         let (head, inputs, gate) = (self.head, self.inputs, self.rollout.health_gate());
@@ -202,8 +206,9 @@ impl<'a> Case<'a> {
         finding.blame().filter(|_| is_recent && finding.is_grave())
     }
 
-    /// Records in the head that pods have failed with its revision, since they and their history
-    /// may be gone when the next revision needs to know. An action that replaces it comes first.
+    /// Records in the published Secret that pods have failed with its revision. Those pods may be
+    /// gone when the next revision needs to know whether this revision was good. An action that
+    /// replaces the revision comes first.
     #[must_use]
     pub fn record_blame(&self, action: &Action) -> Option<Action> {
         let (head, inputs, state) = (self.head, self.inputs, &self.head.rollout_state);
@@ -211,28 +216,32 @@ impl<'a> Case<'a> {
             action,
             Action::NoOp(_) | Action::Block(_) | Action::CreateCandidate(_)
         );
-        // Content of a protected workload is good only by its proof.
+        // A protected workload needs no record of blame, because its content counts as good only
+        // with a record of a successful start.
         if !stays || state.blamed.is_some() || self.context.spec.workload.is_some() {
             return None;
         }
         let finding = self.finding();
         let blame = match self.rollout.health_gate() {
-            // The candidate may be the cause, which the next seconds show.
+            // The candidate may be the cause of the failure, which the next seconds will show. So
+            // the published revision gets no blame during a rollout.
             Some(_) if state.rollout.is_some() => return None,
             Some(_) if returns::excuses(head, &finding, inputs) => None,
             Some(_) if state.baking_since.is_none() => self.grave_failure(&finding),
             _ => finding.blame(),
         };
         let blame = blame.or_else(|| fallback::suspicion(head, inputs));
-        // Members that recover by themselves have not failed with it.
+        // Members that may recover by themselves have not failed with the revision, so the revision
+        // gets no blame for them.
         if blame
             .as_ref()
             .is_some_and(|verdict| self.hindrance(verdict).is_some())
         {
             return None;
         }
-        // New pods may also have a new image, which older content need not suit, so their crashes
-        // mark a change and never roll it back. A bake time has a verdict of its own.
+        // New pods that crash may also have a new image, which older content need not suit. So
+        // their crashes mark the change as failed, and never roll it back. A bake time has a
+        // verdict of its own.
         let is_change =
             head.previous_hash.is_some() && head.restored.is_none() && state.baking_since.is_none();
         let reason = (blame.map(|verdict| verdict.reason))

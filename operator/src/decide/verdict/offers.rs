@@ -2,8 +2,8 @@
 //!
 //! A password is often written before its database accepts it. On plain Kubernetes the pods then
 //! recover by themselves, so a rollback must not keep that password away for good. An *offer* is a
-//! candidate that goes to one pod first, under any strategy. It adds nothing to the history unless
-//! that pod accepts it.
+//! candidate that goes to one pod first, under any strategy. An offer adds nothing to the history
+//! unless that pod accepts it.
 
 use jiff::Timestamp;
 use quorate_crds::{
@@ -48,7 +48,7 @@ pub fn running<'a>(head: &'a Head, hash: &str) -> Option<&'a RejectedContent> {
 }
 
 /// Whether the last content that was rolled back is being offered again and again. Replacing the
-/// pod that fails with it would cost a new pod each time.
+/// pod that fails with each offer would cost a new pod each time.
 #[must_use]
 pub fn are_going_on(head: &Head) -> bool {
     let state = &head.rollout_state;
@@ -65,13 +65,13 @@ pub fn are_going_on(head: &Head) -> bool {
     rejected.offered_since.is_some() && rejected.retries > 0 && (is_tried || is_planned)
 }
 
-/// Whether the next offer is due. A failure of the old content makes it so ahead of its time.
+/// Whether the next offer is due. If the old content fails, the offer comes ahead of its time.
 #[must_use]
 pub fn is_due(rejected: &RejectedContent, old_content_fails: bool, inputs: &RolloutInputs) -> bool {
     if rejected.offered_since.is_none() || inputs.following().next().is_none() {
         return false;
     }
-    // Newer content has interrupted the last offer.
+    // Newer content has interrupted the last offer before it had a result, so it is repeated now.
     if rejected.standing == ContentStanding::Retried {
         return true;
     }
@@ -84,7 +84,8 @@ pub fn is_due(rejected: &RejectedContent, old_content_fails: bool, inputs: &Roll
             inputs.seconds_since(rejected.rollback.at).cast_signed() >= Times::STILL_DOWN;
         return has_rested || planned <= inputs.now;
     }
-    // The pod that has failed first gets its usual time to recover, or to be replaced.
+    // An offer must do little harm. The first offer waits until the pod that has failed has
+    // recovered or was replaced. An offer that may break a pod also spares the only ready pod.
     let has_victims = Victims::of(inputs).and_then(Victims::obstacle).is_some();
     let is_harmless = if has_victims {
         rejected.retries > 0

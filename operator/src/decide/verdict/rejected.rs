@@ -1,7 +1,7 @@
-//! Keeps the head's memory of content that was rolled back.
+//! Keeps the published Secret's record of content that was rolled back.
 //!
 //! A verdict is about one content with one pod spec. So a protected workload's new pod spec tries
-//! rejected content anew, and what happens then says nothing about the earlier pod spec.
+//! rejected content anew, and the result of that try says nothing about the earlier pod spec.
 
 use std::collections::BTreeSet;
 
@@ -23,13 +23,13 @@ use crate::{
     store::{Pod, ReplicaReport},
 };
 
-/// The most contents that a head remembers.
+/// The most rejected contents that the published Secret remembers.
 const MAX_CONTENTS: usize = 8;
 
 /// The most characters of each reason.
 const MAX_REASON: usize = 300;
 
-/// The most pods that a head names as victims.
+/// The most affected pods that the published Secret names.
 const MAX_VICTIMS: usize = 1000;
 
 /// A rollback, with what the pods have said of its content.
@@ -55,7 +55,8 @@ impl Rollback<'_> {
         let returned = state.rejected(&rollback.hash);
         let returned = returned.filter(|before| before.standing.has_returned());
         let (retries, excuses) = returned.map_or((0, 0), |before| (before.retries, before.excuses));
-        // Older releases have not counted, and a new pod spec begins without a second try.
+        // Older versions of the operator have not counted tries, so returned content without a pod
+        // spec has had its second try. A new pod spec begins with its counts at zero.
         let has_had_second_try =
             retries > 0 || excuses > 0 || returned.is_some_and(|before| before.code.is_none());
         let offered_since = returned.and_then(|before| before.offered_since);
@@ -103,8 +104,8 @@ impl Rollback<'_> {
         state.rolled_back = Some(rollback);
     }
 
-    /// The pod specs of the pods that have refused the content or failed with it. If only a gate
-    /// or a deadline has spoken, those of all pods that had it.
+    /// The pod specs of the pods that have refused the content or failed with it. If the verdict
+    /// came only from a gate or a deadline, the pod specs of all pods that had the content.
     fn judges(&self, hash: &str) -> BTreeSet<String> {
         let refused = self.refusals(hash).map(|(pod, _)| pod);
         let mut pods: Vec<_> = refused
@@ -135,7 +136,8 @@ impl Rollback<'_> {
         })
     }
 
-    /// Those of them whose hook refuses the old files too, so that they may still run the new ones.
+    /// The refusing pods whose hook refuses the old files too, so that they may still run the new
+    /// files.
     fn stuck_pods(&self, hash: &str) -> impl Iterator<Item = &Pod> {
         let stuck = self
             .refusals(hash)
@@ -176,10 +178,10 @@ impl Rollback<'_> {
         }
     }
 
-    /// Whether another try costs little: the failed pods have failed soon after a start, and other
-    /// pods of their workloads have kept serving. Content that has passed its bake time, or was
-    /// excused, may have met an outage of all pods that ends just now. It is then enough that one
-    /// pod can be spared.
+    /// Whether another try costs little: the pods have failed soon after a start, and other pods of
+    /// their workloads have kept serving. Content that has passed its bake time, or was retried
+    /// because the old content fails too, may have met an outage of all pods that is just ending.
+    /// For such content it is enough that the workload can spare one pod.
     fn may_retry(&self, has_passed: bool, was_excused: bool) -> bool {
         let inputs = self.inputs;
         let has_serving_peer = |pod: &Pod| {
@@ -205,7 +207,7 @@ impl Rollback<'_> {
             && failed().all(|pod| (is_in_doubt || has_serving_peer(pod)) && has_failed_soon(pod))
     }
 
-    /// Includes those of the last rollback that are still down.
+    /// The pods that this rollback affects, with the pods that are still down from the last one.
     fn victims(&self, hash: &str) -> Option<PodSet> {
         let reloads = |pod: &Pod| {
             let report = self.inputs.replicas.get(&pod.uid);
@@ -236,7 +238,7 @@ pub fn alternative(head: &Head) -> Option<i64> {
         .alternative
 }
 
-/// Records that the alternative is restored, so that pods get their time anew.
+/// Records that the alternative is restored, and restarts the affected pods' time to recover.
 pub fn record_alternative(state: &mut RolloutState, now: Timestamp) {
     for rejected in &mut state.health.rejected {
         rejected.alternative = None;
@@ -246,7 +248,8 @@ pub fn record_alternative(state: &mut RolloutState, now: Timestamp) {
     }
 }
 
-/// Records that the desired content is published. A rollback stands if its sources are left out.
+/// Records that the desired content is published. The last rollback stays in force if the desired
+/// content leaves out the rejected sources.
 pub fn begin(state: &mut RolloutState, desired: &Desired) {
     let standing = state.rolled_back.take_if(|_| desired.keeps_rollback);
     begin_with(state, &desired.hash);
@@ -266,7 +269,8 @@ fn release_parts(state: &mut RolloutState, revision: Option<i64>) {
     (state.health.rejected_parts).retain(|rejected| Some(rejected.rollback.revision) != revision);
 }
 
-/// Records that content begins a rollout. Unless it has returned by itself, it begins anew.
+/// Records that content begins a rollout. An earlier rejection of the content is forgotten, unless
+/// the content has returned by itself.
 pub fn begin_with(state: &mut RolloutState, hash: &str) {
     let own = state.rolled_back.take().filter(|last| last.hash == hash);
     release_parts(state, own.map(|last| last.revision));
@@ -297,7 +301,8 @@ pub fn returned(
         (rejected.standing, rejected.code) = (standing, code.cloned());
     });
     if standing == Standing::Retried {
-        // The sources of an earlier rollback have not earned this try.
+        // The evidence for a retry concerns only the last rollback. So the sources of an earlier
+        // rollback stay held.
         release_sources(&mut state, |source| Some(source.revision) == revision);
         let earlier = latest_withheld(&state).and_then(|revision| of_revision(&state, revision));
         state.rolled_back = earlier.map(|rejected| rejected.rollback.clone());
@@ -306,10 +311,10 @@ pub fn returned(
 }
 
 /// When pods fail on the old content, a password may have been revoked. So the newest Secrets are
-/// tried once without the ConfigMaps that were rejected. Returns whether they are.
+/// tried once without the ConfigMaps that were rejected. Returns whether that try begins.
 ///
-/// A ConfigMap that was rejected after them has failed beside that password, so it gets another
-/// try.
+/// A ConfigMap that was rejected after those Secrets has failed together with the revoked password,
+/// so the ConfigMap gets another try.
 fn release_secrets_first(state: &mut RolloutState) -> bool {
     let all = state.health.rejected_sources.iter_mut();
     let (mut secrets, mut maps): (Vec<_>, Vec<_>) = all
@@ -355,8 +360,8 @@ pub fn of_revision(state: &RolloutState, revision: i64) -> Option<&RejectedConte
     all.rfind(|rejected| rejected.rollback.revision == revision)
 }
 
-/// Makes the rollback of a revision that of other content, which has the same rejected sources
-/// beside later changes. It is then reported, retried and excused as the first one would be.
+/// Moves the rollback of a revision to other content, which has the same rejected sources together
+/// with later changes. That content is then reported and retried as the first content would be.
 pub fn carry_over(state: &mut RolloutState, revision: i64, hash: &str) {
     let first = of_revision(state, revision).cloned();
     let last = state.rolled_back.take();
@@ -382,7 +387,7 @@ pub fn carry_over(state: &mut RolloutState, revision: i64, hash: &str) {
     all.truncate(MAX_CONTENTS);
 }
 
-/// Changes what is remembered of some content, and of all that its rollback was carried over to.
+/// Changes the record of some content, and of all content to which its rollback was carried over.
 pub(crate) fn amend(state: &mut RolloutState, hash: &str, change: impl Fn(&mut RejectedContent)) {
     state.rolled_back = None;
     let revision = state
@@ -419,12 +424,12 @@ pub fn recall(head: &Head, desired: &Desired, inputs: &RolloutInputs) -> Option<
     })
 }
 
-/// The state in which a new pod spec tries the rejected content of its sources, which it may be
-/// made for. That is due before its first pod exists, so the new template never has an old verdict,
-/// nor an old excuse.
+/// The state in which a new pod spec tries the rejected content of its sources, because the content
+/// may be written for that pod spec. This happens before the first new pod exists, so that neither
+/// a verdict nor a retry of the old pod spec applies to the new template.
 ///
-/// The release has left the content as it was, so its pod spec inherits the proof of the last good
-/// content, and may go back to that.
+/// The release has not changed the content. So the new pod spec inherits the record of a successful
+/// start on the last good content, and may be rolled back to that content.
 #[must_use]
 pub fn try_with_new_code(context: &DecisionInput<'_>, head: &Head) -> Option<RolloutState> {
     let (state, workload) = (&head.rollout_state, context.inputs.workload.as_ref()?);
@@ -456,14 +461,16 @@ pub fn try_with_new_code(context: &DecisionInput<'_>, head: &Head) -> Option<Rol
     Some(next)
 }
 
-/// The memory of the published content, if that has returned from a rollback and has yet to work.
+/// The record of the published content, if the content has returned from a rollback and has not
+/// worked yet.
 fn on_trial(head: &Head) -> Option<&RejectedContent> {
     let rejected = head.rollout_state.rejected(&head.hash)?;
     let is_unproven = proofs::with_any_code(head, &head.hash).is_none();
     (rejected.standing.has_returned() && is_unproven).then_some(rejected)
 }
 
-/// The verdict that holds again when the pod spec is gone for which content has returned.
+/// Rejected content may have returned for a new pod spec. If that pod spec is gone before the
+/// content has worked, the earlier verdict holds again.
 pub(super) fn verdict_for_other_code(head: &Head, inputs: &RolloutInputs) -> Option<Verdict> {
     let rejected = on_trial(head)?;
     (rejected.code.as_ref()? != inputs.code()?).then(|| Verdict {

@@ -1,10 +1,10 @@
-//! Follows a *release*: a pod template that the user's tool has brought.
+//! Follows a *release*: a pod template that the user's deploy tool has brought.
 //!
-//! 1. A verdict during its bake time is recorded, which halts a rolling Deployment.
-//! 2. The tool is told once waiting is unlikely to help, because it acts on that at once.
-//! 3. Content alone is taken back when the tool has had its answer.
-//! 4. The record ends with the template, by a command, or when the new pods have been well for a
-//!    bake time. Pods that have failed a gate get that chance only while the old ones fail.
+//! 1. A verdict during the release's bake time is recorded, which halts a rolling Deployment.
+//! 2. The tool acts on a failure at once, so it is told only when waiting is unlikely to help.
+//! 3. The content alone is rolled back when the tool has had its answer.
+//! 4. The record ends with the template, by a command, or when the new pods have been healthy for a
+//!    bake time. Pods that have failed a gate get that chance only while the old pods fail.
 //!
 //! Guarantees that a trial belongs to one pod spec and one content, so no time is carried over to
 //! another. What the pod spec has failed is kept by [`halt::next_stall`].
@@ -19,7 +19,7 @@ use crate::decide::{
 };
 use crate::store::{Pod, health::Incident};
 
-/// The most characters of the reason that a head keeps.
+/// The most characters of the reason that the published Secret keeps.
 const MAX_REASON: usize = 600;
 
 impl Case<'_> {
@@ -32,7 +32,9 @@ impl Case<'_> {
         let old = self.inputs.staying_pinned();
         let serving = old.filter(|pinned| pinned.pod.ready && !pinned.has(self.head));
         let mut earlier = serving.filter_map(version_of).chain(workload.predecessor());
-        // Only a halt can stop the first change of a workload on which no content has worked.
+        // If no content has worked on a workload yet, there is nothing to roll back to, and only a
+        // halt can stop its first change. So that change counts as a release if the workload is
+        // protected by the label of its namespace.
         let is_unproven_under_label =
             self.inputs.protected.is_by_label && self.head.rollout_state.proven.is_empty();
         let content = workload.current().and_then(|version| version.hash());
@@ -48,8 +50,9 @@ impl Case<'_> {
         Sides::of(&self.rollout, self.head, self.inputs)
     }
 
-    /// Whether a release stays at its canary through an outage. After the deadline, it is treated
-    /// as a lone change, since it may be what overloads their database.
+    /// Whether a release stays at its canary through an outage. The release may be what overloads
+    /// the database of the old pods, so after the deadline it is treated like a change of content
+    /// alone.
     #[must_use]
     pub fn sits_out_outages(&self) -> bool {
         self.is_release()
@@ -60,14 +63,17 @@ impl Case<'_> {
                 .is_none_or(|seconds| seconds < self.deadline())
     }
 
-    /// Records the first verdict on a release that bakes, and that of a gate after a milder one.
+    /// Records the first verdict on a release in its bake time. A gate's verdict also replaces a
+    /// milder verdict.
     pub(super) fn record_failed_release(
         &self,
         verdict: &Verdict,
         remedy: Remedy,
     ) -> Option<Action> {
         let (head, inputs) = (self.head, self.inputs);
-        // Whatever the cause, the tool must not succeed for content that is taken back.
+        // The deploy tool must not succeed for content that is rolled back, so a rollback is
+        // recorded whatever its cause. A mere report of an outage or a hindrance does not fail the
+        // release.
         let is_another_cause = match remedy {
             Remedy::Report(Obstacle::Hindered(_)) => true,
             Remedy::Report(_) => verdict.cause == RollbackCause::SharedOutage,
@@ -102,9 +108,9 @@ impl Case<'_> {
         })
     }
 
-    /// Whether content is rolled back from a Deployment that cannot wait, as under `Recreate`. Its
-    /// restored pods may be ready within seconds, and would let the deploy tool succeed. So the
-    /// Deployment shows the failure first.
+    /// Whether content is rolled back from a Deployment that cannot wait at a canary, as under
+    /// `Recreate`. The restored pods may be ready within seconds, and would let the deploy tool
+    /// succeed. So the Deployment shows the failure before the rollback.
     fn goes_back_unhalted(&self, remedy: Remedy) -> bool {
         matches!(remedy, Remedy::TakeBack(_)) && !halt::is_possible(self.head, self.inputs)
     }
@@ -145,7 +151,8 @@ impl Case<'_> {
         }
         let is_baking = state.baking_since.is_some();
         if halt::failure(head, inputs).is_some() {
-            // No canary can disprove what a person has seen.
+            // A person who aborts a release has seen something that no canary can disprove. So the
+            // failure carries over to the revision that now bakes.
             if failure.cause == RollbackCause::Aborted
                 && is_baking
                 && state.rolled_back.is_none()
@@ -168,7 +175,8 @@ impl Case<'_> {
             };
         }
         let code = inputs.code()?;
-        // What gates have said was about the template that is gone.
+        // The failed template is gone, and the results of the gates were about that template. So a
+        // revision that is still baking and has not worked with the present pod spec starts anew.
         Some(if !is_baking || failure.revision != head.revision {
             self.with_failure(None)
         } else if proofs::of_content(head, &head.hash, code).is_some() {
@@ -179,8 +187,9 @@ impl Case<'_> {
         })
     }
 
-    /// Gives a pod spec a bake time of its own: during that of another, when a change gets its
-    /// first pods, or if the config asks for it.
+    /// Gives a pod spec a bake time of its own. That happens if it arrives in the bake time of
+    /// another pod spec, if a change gets its first pods, or if the config asks for releases to be
+    /// tried.
     fn begin_trial(&self) -> Option<Action> {
         let (head, state, code) = (self.head, &self.head.rollout_state, self.inputs.code()?);
         let is_other_code = state.health.baked_code.as_ref() != Some(code);
@@ -205,7 +214,8 @@ impl Case<'_> {
         }
         let is_wanted = self.context.spec.workload.as_ref()?.releases;
         let is_new = is_other_code && proofs::of_code(head, code).is_none();
-        // A release can follow the first pods so closely that they have no proof yet.
+        // A release can follow the first pods so closely that they have no record of a successful
+        // start yet. So a ready pod with an earlier pod spec also counts as a predecessor.
         let serves_earlier_code = |pinned: &PinnedPod| {
             pinned.pod.ready
                 && (pinned.hash.is_some() || self.inputs.protected.is_by_label)
@@ -233,7 +243,8 @@ impl Case<'_> {
         }
         let mut new = pods::started(head, inputs);
         new.retain(|exposure| Stage::of(exposure.pod) != Stage::Stranded);
-        // Kubelet may report the next crash late, so a pod must also clearly outlive its last run.
+        // Kubelet may report the next crash late, and a crashing pod would look recovered. So a pod
+        // must also run clearly longer than it did before its last crash.
         let has_recovered = |exposure: &Exposure<'_>| {
             let last_crash = exposure.pod.health.ends().rfind(|end| end.is_crash());
             let last_run = last_crash.and_then(Incident::run_time).unwrap_or_default();
@@ -256,9 +267,9 @@ impl Case<'_> {
         self.tell(failure).filter(|_| is_known && is_due)
     }
 
-    /// Keeps pods from running that would be ready in spite of their verdict. When the old pods
-    /// fail, the release may have migrated their database, so one may start and show that it is
-    /// well.
+    /// Keeps new pods from running if they would be ready in spite of their verdict. When the old
+    /// pods fail, the release may have migrated their database. So a new pod may then start, and
+    /// show that it is healthy.
     fn advance_closure(&self, failure: &FailedRelease, sides: &Sides) -> Option<Action> {
         let (head, inputs) = (self.head, self.inputs);
         let has_lasted =
@@ -282,15 +293,17 @@ impl Case<'_> {
         })
     }
 
-    /// Whether a pod fails at the Unix second `due` or later. One that waits for its restart shows
-    /// nothing new, unless that is overdue: kubelet's pauses only double.
+    /// Whether a pod fails at the Unix second `due` or later. A pod that only waits for its restart
+    /// shows nothing new. It counts once the restart is overdue, since kubelet's pauses only
+    /// double.
     fn still_fails(&self, pod: &Pod, due: i64, bake: i64) -> bool {
         let (head, inputs) = (self.head, self.inputs);
         let has_crashed_again = pod
             .health
             .ends()
             .any(|end| end.is_crash() && end.seen_at >= due);
-        // A new pod spec may simply start more slowly.
+        // A new pod spec may simply start more slowly than the old one, so a pod spec without a
+        // record of a successful start gets the whole deadline.
         let longest_start = match inputs.code().and_then(|code| proofs::of_code(head, code)) {
             Some(_) => pods::starts(&self.rollout, head, inputs).expected(pod),
             None => self.deadline(),

@@ -3,8 +3,8 @@
 //!
 //! | Evidence | The content returns |
 //! |---|---|
-//! | Pods fail on the old content too, at any later time | *Excused*: for a while, pods that cannot start do not take it back |
-//! | The outage is over in which it was taken back, or a Secret has ended it | *Retried*, once |
+//! | Pods fail on the old content too, at any later time | *Excused*: for a while, pods that cannot start do not roll it back |
+//! | The outage is over in which it was rolled back, or a Secret has ended the outage | *Retried*, once |
 //! | Another workload has got its Secret since, and may be its server | *Retried*, once its failed pod ends |
 //! | Its pods have failed only to start, and others serve | *Retried*, twice and minutes apart |
 //! | The old files did not end the failure, and the same pods recover later | *Retried*, once |
@@ -12,8 +12,8 @@
 //! | It differs only in independent values | As an [offer](super::offers), for an hour |
 //!
 //! Guarantees that content returns a bounded number of times. If both contents keep failing, the
-//! newer one stays in the end, as it would without Quorate. Assumes that a fresh pod on the old
-//! content meets the same world as one on the new content.
+//! newer content stays in the end, as it would without Quorate. Assumes that a fresh pod on the old
+//! content meets the same conditions as a fresh pod on the new content.
 
 use jiff::Timestamp;
 use quorate_crds::{
@@ -33,14 +33,16 @@ use crate::{
     store::{Pod, Succession, health::Incident},
 };
 
-/// With this many excuses, content stays for good.
+/// Content stays for good once it was retried this often because the old content fails too.
 const LAST_EXCUSE: u8 = 5;
 
-/// Content that has been retried this often no longer follows other workloads.
+/// Content that has been retried this often no longer returns when another workload gets its
+/// Secret.
 const LAST_RETRY: u8 = 3;
 
-/// Whether these failures do not take the published content back, because the old content has
-/// failed too. A pod that has worked since shows that the outage is over.
+/// Whether these failures do not roll the published content back, because the old content has
+/// failed too. A pod that has worked since the content returned shows that the outage is over, so a
+/// later failure of that pod counts.
 #[must_use]
 pub fn excuses(head: &Head, finding: &Finding<'_>, inputs: &RolloutInputs) -> bool {
     let holds = |rejected: &&RejectedContent| {
@@ -72,7 +74,8 @@ pub fn is_open(head: &Head, times: Times, now: Timestamp) -> bool {
     let age = now.as_second() - rejected.rollback.at.as_second();
     match rejected.standing {
         _ if rejected.retry_at.is_some() => age < times.memory(),
-        // Without the right to evict, a broken pod stays until a person replaces it.
+        // Without the right to evict, a broken pod stays until a person replaces it. That may take
+        // long, so content that is in doubt may return after the observation period too.
         Standing::Blamed if rejected.doubt.is_some() => age < times.memory(),
         Standing::Blamed => age < times.observation(),
         Standing::Withdrawn => age < times.memory(),
@@ -80,8 +83,9 @@ pub fn is_open(head: &Head, times: Times, now: Timestamp) -> bool {
     }
 }
 
-/// Whether a take-back is about to end a pod that has failed. Content that returned now would keep
-/// that pod, and be rejected for the same failure. The wait is short, since the pod may stay.
+/// Whether a rollback is about to end a pod that has failed. Content that returned now would keep
+/// that pod, and be rejected for the same failure. So the content waits, but only briefly, because
+/// the pod may never be ended.
 #[must_use]
 pub fn awaits_take_back(rollback: &RolledBack, inputs: &RolloutInputs) -> bool {
     let is_fresh = inputs.seconds_since(rollback.at).cast_signed() < Times::GRACE;
@@ -128,7 +132,8 @@ pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<Return> {
     let awaits_offer = rejected.offered_since.is_some()
         && (rejected.retry_at.is_some() || rejected.standing.has_returned());
     if awaits_offer && !aftermath.are_pinned() {
-        // An offer must not overtake a revision that the pods are still reloading.
+        // The pods may still be reloading a revision that was just published. An offer must not
+        // overtake that revision, so it waits a moment.
         let has_settled = inputs.seconds_since(head.decided_at).cast_signed() >= Times::REPORT_LAG;
         let is_due = has_settled && offers::is_due(rejected, aftermath.old_content_fails(), inputs);
         return is_due.then_some(Return::Offer);
@@ -143,9 +148,10 @@ pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<Return> {
     standing.map(Return::As)
 }
 
-/// The still older revision to restore first, when pods fail on the restored one too. That one was
-/// under observation at the rollback, which explains no much later failure. And a Secret that the
-/// pods lack gets its try before, since their password may have been revoked.
+/// The still older revision to restore first, when pods fail on the restored revision too. The
+/// restored revision was under observation at the rollback, so it may be the cause, but only of a
+/// failure that follows soon. A Secret that the pods lack is tried before the older revision,
+/// because their password may have been revoked.
 #[must_use]
 pub fn older_alternative(case: &Case<'_>, rollback: &RolledBack) -> Option<i64> {
     let (state, inputs) = (&case.head.rollout_state, case.inputs);
@@ -196,7 +202,8 @@ impl<'a> Aftermath<'a> {
         self.is_open && self.rejected.standing == Standing::Blamed
     }
 
-    /// A client cannot log in with a new password until its server has restarted with it.
+    /// Whether the content may have failed only because it came before its server. A client cannot
+    /// log in with a new password until the server has restarted with that password.
     fn has_gone_before_its_server(&self) -> bool {
         let (
             Case {
@@ -217,20 +224,22 @@ impl<'a> Aftermath<'a> {
 
     fn has_not_helped(&self) -> bool {
         if self.are_pinned() {
-            // A restart may be what ends the outage.
+            // A restart with the newer content may be what ends the outage. So the content does not
+            // wait for the end of an outage that goes on with the old content.
             let unready = self.witnesses.iter().filter(|witness| !witness.pod.ready);
             let outage_goes_on =
                 self.is_withdrawn() && self.has_waited() && self.is_most(unready.count());
             outage_goes_on || self.old_content_fails()
         } else {
-            // A canary pod would only bring an outage back.
+            // Content that was rolled back in an outage waits for the end of the outage, because a
+            // canary pod would only meet that outage again.
             let stays_broken = self.is_blamed() && self.files_have_not_helped();
             stays_broken || (!self.is_withdrawn() && self.old_content_fails())
         }
     }
 
     /// Whether pods fail on the old content, as they do when its password has been revoked. One pod
-    /// that cannot start is enough if the newer content can be tried without ending any other.
+    /// that cannot start is enough if the newer content can be tried without ending another pod.
     fn old_content_fails(&self) -> bool {
         let failing = self.witnesses.iter().map(|witness| witness.pod);
         let failing: Vec<_> = failing.filter(|pod| self.keeps_failing(pod)).collect();
@@ -242,7 +251,8 @@ impl<'a> Aftermath<'a> {
         });
         let one_is_enough = self.are_pinned() && !ends_others;
         let cannot_start = failing.iter().any(|pod| Stage::of(pod) != Stage::Unready);
-        // A pod that has been down since the change says nothing about the old content.
+        // A pod that has been down since the change says nothing about the old content, so it is
+        // left out of the total.
         let is_left_over = |witness: &&Exposure<'_>| {
             let is_victim =
                 Victims::of(self.case.inputs).is_some_and(|victims| victims.has(witness.pod));
@@ -260,7 +270,8 @@ impl<'a> Aftermath<'a> {
                 .gates
                 .as_ref()
                 .is_some_and(OldContent::has_stopped_working);
-        // A check may have refused a password that was not valid yet.
+        // Refused content normally stays rejected. But a check may have refused a password that was
+        // not valid yet, so content with Secrets may return unless it was aborted.
         let may_return = !Traits::of(self.cause).is_refusal
             || (has_secrets && self.cause != RollbackCause::Aborted);
         may_return && (failing.len() * 2 > heard || (one_is_enough && cannot_start) || fails_a_gate)
@@ -283,7 +294,8 @@ impl<'a> Aftermath<'a> {
         is_lasting && incident.from >= self.since
     }
 
-    /// The last excuse has no end, so it is given only when nothing serves.
+    /// Whether the content may be retried because the old content fails too. After the last such
+    /// retry the content stays for good, so that retry is allowed only when no pod serves.
     fn may_excuse(&self) -> bool {
         let Case { head, inputs, .. } = self.case;
         let is_last = self.rejected.excuses >= LAST_EXCUSE - 1;
@@ -302,7 +314,8 @@ impl<'a> Aftermath<'a> {
             .is_some_and(|at| at <= self.case.inputs.now)
             && self.rejected.offered_since.is_none();
 
-        // The workload may have been scaled down since the rollback.
+        // The workload may have been scaled down since the retry was planned, and the retry would
+        // then risk its only pod. So this is checked again.
         let can_spare_a_pod = self.case.inputs.can_spare_a_pod() != Some(false);
         let is_due = self.is_withdrawn()
             || (self.is_open && is_time && can_spare_a_pod)
@@ -311,8 +324,8 @@ impl<'a> Aftermath<'a> {
         is_due && self.are_all_well() && self.do_gates_allow_a_try()
     }
 
-    /// Whether the outage is over as far as gates can tell. Those of a protected workload delay a
-    /// try only for a while, since its restart may be what ends the outage.
+    /// Whether the outage is over, as far as gates can tell. The gates of a protected workload
+    /// delay a try only for a while, because the workload's restart may be what ends the outage.
     fn do_gates_allow_a_try(&self) -> bool {
         if let Some(gates) = &self.gates {
             return gates.is_passing() || (!gates.is_failing() && self.has_waited());
@@ -322,8 +335,8 @@ impl<'a> Aftermath<'a> {
     }
 
     /// Whether a gate went on failing with the old files, and a container that has kept running
-    /// passes it now. A restart may be what has cured any other, unless its successor has met the
-    /// outage too.
+    /// passes the gate now. A container that has restarted may have been cured by the restart, so
+    /// it shows no outage. A successor that has struggled to start does show one.
     fn has_outlasted_a_gate_failure(&self) -> bool {
         let is_first_try = self.rejected.retries == 0 && self.rejected.excuses == 0;
         let has_failed_too = self.gates.as_ref().is_some_and(OldContent::has_failed_too);
@@ -358,9 +371,9 @@ impl<'a> Aftermath<'a> {
             Some(Doubt::RecoveredWithIt) => true,
             Some(Doubt::DuringRotation | Doubt::Unknown) | None => false,
         };
-        // An application that is told of new files has no reason to be slow with the old ones. A
-        // single pod has no peers that would have shown an outage, so less evidence must do there
-        // too.
+        // A pod that stays down on its old files shows that the change was not the cause. The wait
+        // is shorter for an application that is told of new files, because it has no reason to be
+        // slow. It is also shorter for a single pod, which has no peers that could show an outage.
         let patience = |victim: Exposure<'_>| {
             if victim.pod.health.is_told || self.witnesses.len() == 1 {
                 Times::GRACE
@@ -378,7 +391,7 @@ impl<'a> Aftermath<'a> {
     }
 
     /// Whether a pod with a sidecar has needed clearly more time or more attempts than usual to
-    /// start on the old files. It has then met the outage in the place of the pod that was evicted.
+    /// start on the old files. Such a pod has met the outage in place of the pod that was evicted.
     fn has_struggled_to_start(&self, pod: &Pod) -> bool {
         let health = &pod.health;
         let Some(known) = proofs::starts(self.case.head, health.code.as_deref()).next() else {
@@ -406,7 +419,8 @@ impl<'a> Aftermath<'a> {
         })
     }
 
-    /// Whether all pods that were healthy before the content could judge it again.
+    /// Whether all pods that were healthy before the change are healthy again, and so could judge
+    /// another try.
     fn are_all_well(&self) -> bool {
         let Case { head, inputs, .. } = self.case;
         let unhealthy = head.rollout_state.health.unhealthy.as_ref();
@@ -415,7 +429,8 @@ impl<'a> Aftermath<'a> {
             |pod: &&Pod| !pod.terminating && unhealthy.is_none_or(|all| !all.has(&pod.uid));
         let mut following = inputs.pods.iter().filter(counts);
         let pinned = inputs.staying_pinned().map(|pinned| &pinned.pod);
-        // A member that is missing may be all that its peers can spare.
+        // A pod that has no node is normally ignored. But a missing member may be all that its
+        // peers can spare, and a try would end a second member. So members always count.
         let mut placed =
             pinned.filter(|pod| pod.health.is_member || Stage::of(pod) != Stage::Stranded);
         !self.witnesses.is_empty()
@@ -428,7 +443,7 @@ impl<'a> Aftermath<'a> {
         all.filter(|pod| pod.health.created_at >= self.since)
     }
 
-    /// Whether this holds for most of the pods with a sidecar that had failed with the content.
+    /// Whether `holds` is true of most pods with a sidecar that had failed with the content.
     fn most_victims(&self, holds: impl Fn(Exposure<'a>) -> bool) -> bool {
         let inputs = self.case.inputs;
         let earliest = self.rejected.rollback.at.as_second() - inputs.times.observation();
@@ -445,7 +460,8 @@ impl<'a> Aftermath<'a> {
 
     /// Whether pods with a sidecar go on failing with their old files.
     fn files_have_not_helped(&self) -> bool {
-        // The content may have spoilt what a pod keeps, so a healthy successor outweighs it.
+        // The rejected content may have spoilt data that a pod keeps, so that the pod fails on any
+        // files. A ready successor shows that the old files work, and outweighs such a pod.
         if self.successors().any(|pod| pod.ready) {
             return false;
         }
@@ -467,8 +483,8 @@ fn only_recycles(pod: &Pod) -> bool {
         && Exposure { pod, since }.incidents().next().is_none()
 }
 
-/// Whether a pod was down for long on its old files, and has recovered without a restart. Its files
-/// then were not the cure.
+/// Whether a pod was down for long on its old files, and has recovered without a restart. The old
+/// files were then not what cured the pod.
 fn has_stayed_down(victim: Exposure<'_>, seconds: i64) -> bool {
     let health = &victim.pod.health;
     let limit = victim.since + seconds + health.probes.recovery;

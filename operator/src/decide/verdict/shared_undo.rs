@@ -2,8 +2,8 @@
 //!
 //! A harmful default that no probe shows may have reached production. Its undo would wait in each
 //! stage for a trial of content that has passed there before. So each config consults its own
-//! history, and publishes such content at once. It does so as an ordinary revision, which the pods
-//! can still roll back.
+//! history, and publishes such content at once. The content becomes an ordinary revision, which is
+//! still rolled back if pods fail.
 
 use quorate_crds::{DistributedConfigSpec, head::Head};
 
@@ -13,7 +13,8 @@ use crate::{
     store::{Log, LogEntry, Pod, SourceSnapshot},
 };
 
-/// How long ago content may have been replaced, in seconds. The world around it changes.
+/// Content skips its trial only if it was replaced at most this many seconds ago. The systems
+/// around the pods change, so an older success says too little.
 const LONGEST_ABSENCE: u64 = 24 * 3600;
 
 /// The latest undo among the configs whose files are read. A file with values of Secrets does not
@@ -34,7 +35,7 @@ pub fn among(sources: &SourceSnapshot) -> Option<Undo> {
     })
 }
 
-/// Whether the desired content follows an undo back to what has passed in this config.
+/// Whether the desired content comes from an undo, and has passed its trial in this config before.
 #[must_use]
 pub fn skips_trial(
     spec: &DistributedConfigSpec,
@@ -60,7 +61,8 @@ pub fn skips_trial(
     let Some((_, successor)) = log.range(revision + 1..).next() else {
         return false;
     };
-    // The newest revision that has passed may have failed afterwards.
+    // The newest revision that has passed may have failed afterwards, so the revision must also be
+    // among the good revisions.
     let has_passed = revision <= passed
         && (head.last_good)
             .is_some_and(|newest| good_revisions(newest, log).any(|good| good == revision));
@@ -68,7 +70,8 @@ pub fn skips_trial(
         || log
             .range(..revision)
             .any(|(_, earlier)| earlier.hash == successor.hash);
-    // An undo from before that is not what brings this content back.
+    // An undo from before the content was replaced cannot be what brings the content back now, so
+    // such an undo skips no trial.
     let is_its_undo = successor.time <= undo.at;
     let has_run_it = |pod: &Pod| {
         let is_older = |pod: &Pod| pod.health.created_at < successor.time.as_second();
