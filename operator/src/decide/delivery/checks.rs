@@ -1,4 +1,4 @@
-//! Decides what the pre-publish checks of pinned pods mean for a restart.
+//! Decides what the pre-publish checks of pods with fixed content mean for a restart.
 //!
 //! Guarantees that a restart waits at most [`Times::CHECKS`] beyond its settle time, and that no
 //! pod's check decides for pods of another template. Assumes that an upgrade changes its workloads
@@ -14,17 +14,17 @@ use crate::{
     store::{Checks, ReplicaReport},
 };
 
-/// A pinned pod that is not being deleted.
+/// A pod with fixed content that is not being deleted.
 pub struct Checker {
     /// Its uid.
     pub uid: String,
-    /// The revision that it is pinned to.
+    /// The revision that its annotation names.
     pub pin: i64,
     /// Whether it is ready.
     pub ready: bool,
 }
 
-/// The reports of a config's pinned pods, and its restarts.
+/// The reports of a config's pods with fixed content, and the config's restarts.
 pub struct Verdicts<'a> {
     /// The restarts' inputs.
     pub inputs: &'a RestartInputs<'a>,
@@ -37,7 +37,7 @@ impl Verdicts<'_> {
     #[must_use]
     pub fn concern(&self, restart: &RestartStatus) -> bool {
         let RestartInputs { head, spec, .. } = self.inputs;
-        // Nothing holds back a rollback or a pin.
+        // Checks never delay or stop a rollback or a pin.
         if head.restored.is_some() || head.is_pinned(spec) {
             return false;
         }
@@ -61,7 +61,7 @@ impl Verdicts<'_> {
         }
     }
 
-    /// Judges a restart that they [concern](Self::concern), by the pods of its workload.
+    /// Judges a restart that the reports [concern](Self::concern), by the pods of its workload.
     #[must_use]
     pub fn judge(&self, restart: &RestartStatus, pods: &[Checker]) -> Checks {
         let (head, workload) = (self.inputs.head, &restart.workload);
@@ -79,7 +79,8 @@ impl Verdicts<'_> {
         let is_awaited =
             |(pod, report): &(&Checker, &ReplicaReport)| pod.ready && self.is_open(report);
         let (cause, reason) = match restart.state {
-            // One such pod keeps its workload from becoming available.
+            // A single new pod that rejects the revision keeps its workload from becoming
+            // available, so `maxRejected` does not apply.
             RestartState::Restarting if rejected > 0 => (
                 RollbackCause::Rejected,
                 format!("new pods of {workload} do not start with it: {reasons}"),
@@ -101,7 +102,8 @@ impl Verdicts<'_> {
         Checks::Rejected(head.revision, cause, reason)
     }
 
-    /// A retry has the same content, so an earlier rejection of that does not count.
+    /// Whether a report rejects the published revision. A retry has the same content under a new
+    /// number, so the number must match too, or the earlier rejection would fail the retry.
     fn rejects(&self, report: &ReplicaReport) -> bool {
         let head = self.inputs.head;
         report.state == ReplicaState::Rejected

@@ -31,7 +31,7 @@ pub enum RestartOutcome {
     Succeeded,
     /// A workload was not available in time.
     Failed(WorkloadRef),
-    /// The checks of pinned pods reject the revision, with this verdict.
+    /// The checks of pods with fixed content reject the revision, with this verdict.
     Rejected(Verdict),
 }
 
@@ -41,7 +41,8 @@ impl RestartOutcome {
     pub fn of(restarts: &[RestartStatus], hash: &str) -> Self {
         use RestartState::{Failed, Missing, Pending, Restarted, Restarting, Unchanged};
         let all = || restarts.iter().filter(|restart| restart.state != Missing);
-        // Such a workload has run the content before its outputs changed.
+        // A workload that restarts only for its outputs has already run the content, so that
+        // restart does not count for or against the content.
         let state = |r: &RestartStatus| if r.outputs_only { Unchanged } else { r.state };
         if let Some(failed) = all().find(|r| state(r) == Failed && r.hash == hash) {
             Self::Failed(failed.workload.clone())
@@ -57,17 +58,18 @@ impl RestartOutcome {
     }
 }
 
-/// A pod whose content was fixed when it was created: by a pin, or by the copies of a protected
-/// workload.
+/// A pod whose content was fixed when it was created, by an annotation that names a revision or by
+/// the copies of a protected workload.
 #[derive(Clone, Debug)]
 pub struct PinnedPod {
     /// The pod.
     pub pod: Pod,
     /// The hash of its content, if that is known.
     pub hash: Option<String>,
-    /// Whether it has the template of the protected workload. A pin says nothing against it.
+    /// Whether the pod has the present template of the protected workload. Always true for a pod
+    /// whose annotation names a revision.
     pub is_current: bool,
-    /// The same for the template's spec alone.
+    /// The same for the pod spec alone.
     pub has_current_code: bool,
 }
 
@@ -133,13 +135,13 @@ pub struct ProtectedFacts {
     pub standbys: Vec<PinnedPod>,
     /// What its pods without copies have read.
     pub plain: Arc<PlainPods>,
-    /// Whether nothing but the label of its namespace asks for its protection.
+    /// Whether only the label of the namespace asks for the workload's protection.
     pub is_by_label: bool,
-    /// Whether it is among the few that may be restarted for their first copies now.
+    /// Whether the workload is among the few that may be restarted for their first copies now.
     pub has_turn: bool,
     /// Whether the user has set the bake time.
     pub has_own_bake_time: bool,
-    /// Whether a person has asked to take the published revision back.
+    /// Whether a person has asked to roll the published revision back.
     pub is_undone: bool,
     /// The Unix second since which another workload works with a Secret of the last rollback.
     pub peer_has_secret_since: Option<i64>,
@@ -161,7 +163,7 @@ pub struct RolloutInputs {
     pub has_lost_pods: bool,
     /// Whether a pod asks for the config, and has no files yet.
     pub has_starting_pods: bool,
-    /// The templates of those that will follow the head.
+    /// The templates of the starting pods that will follow the published Secret.
     pub starting: Vec<PodTemplate>,
     /// Whether the error rates that pods declare are compared, although no gate asks for that.
     pub compares_error_rates: bool,
@@ -173,7 +175,7 @@ pub struct RolloutInputs {
     pub pinned: Vec<PinnedPod>,
     /// The protected workload.
     pub workload: Option<Arc<ObservedWorkload>>,
-    /// What else is known of it.
+    /// What else is known of the protected workload.
     pub protected: ProtectedFacts,
     /// Whether somebody holds that workload on an earlier template.
     pub is_held: bool,
@@ -204,11 +206,11 @@ pub struct RolloutInputs {
     pub now: Timestamp,
     /// The windows of time.
     pub times: Times,
-    /// Whether pods and ConfigReplicas were listed by quorum in this run. Only then may the content
-    /// change.
+    /// Whether pods and ConfigReplicas come from a consistent read in this run. Only then may the
+    /// content change.
     pub relisted: bool,
-    /// Whether an earlier list by quorum showed if the published revision is good to roll back to,
-    /// and the watches have reported no change since.
+    /// Whether an earlier consistent read has shown if the published revision is good to roll back
+    /// to, and the watches have reported no change since.
     pub published_is_assessed: bool,
 }
 
@@ -257,8 +259,8 @@ impl RolloutInputs {
                 && self.staying_pinned().all(is_plain))
     }
 
-    /// Whether no change is brought to such pods. Without copies there is no way back, so only a
-    /// Deployment that waits at its canary can afford to try one.
+    /// Whether changes are kept from pods that use their sources. Without copies nothing can be
+    /// rolled back, so only a Deployment that waits at its canary can afford to try a change.
     #[must_use]
     pub fn stays_aside(&self) -> bool {
         let has_canary = self
@@ -287,18 +289,18 @@ impl RolloutInputs {
         staying.filter_map(|pod| Some((pod, self.replicas.get(&pod.uid)?)))
     }
 
-    /// The pinned pods that are not being deleted.
+    /// The pods with fixed content that are not being deleted.
     pub fn staying_pinned(&self) -> impl Iterator<Item = &PinnedPod> {
         self.pinned.iter().filter(|of| !of.pod.terminating)
     }
 
-    /// Whether only restarts can try a revision, since no pod follows the head.
+    /// Whether only restarts can try a revision, since no pod follows the published Secret.
     #[must_use]
     pub fn is_for_restarts(&self) -> bool {
         self.pods.is_empty() && self.restarts != RestartOutcome::NoWorkloads
     }
 
-    /// The reporting pods that can follow the head.
+    /// The reporting pods that can follow the published Secret.
     pub fn following(&self) -> impl Iterator<Item = (&Pod, &ReplicaReport)> {
         self.reporting().filter(|(_, replica)| !replica.is_stale())
     }
@@ -333,7 +335,7 @@ impl RolloutInputs {
     }
 
     /// Whether a pod is an eligible voter: it was ready when the candidate was created, is ready
-    /// now, or has reported before. A silent pod stays one until it ends.
+    /// now, or has reported before. A silent pod stays a voter until it ends.
     #[must_use]
     pub fn is_eligible(&self, pod: &Pod) -> bool {
         pod.ready && !pod.terminating
@@ -343,8 +345,8 @@ impl RolloutInputs {
 
     /// The term to write over an object of term `before`.
     ///
-    /// A lower term of this operator is written nonetheless, so that the API server rejects the
-    /// write of a leader that was replaced.
+    /// This operator writes its own term even if that term is lower than `before`. The API server
+    /// then rejects the write, as it must for a leader that was replaced.
     #[must_use]
     pub const fn term_after(&self, before: u64) -> u64 {
         if self.term == 0 { before } else { self.term }

@@ -22,7 +22,7 @@ impl Times {
     pub const CLOCK_SKEW: i64 = 10;
     /// How far apart kubelet may date two sides of one event, or report it late.
     pub const REPORT_LAG: i64 = 5;
-    /// How much newer than the head the content of a new version may be.
+    /// How much newer than the published Secret the content of a new version may be.
     pub const WATCH_LAG: i64 = 3;
 
     /// The shortest time in which a pod may regain its readiness, and the time that a pod must be
@@ -33,7 +33,7 @@ impl Times {
     /// How long a pod may be down after a stray crash, or take for a planned restart beyond its
     /// probes. Incidents that are further apart have nothing to do with each other.
     pub const STRAY: i64 = 60;
-    /// The least time that a surplus pod gets to become ready, and any container to be created.
+    /// The least time that a surge pod gets to become ready, and any container to be created.
     pub const SHORTEST_START: i64 = 30;
     /// How long a failure waits for pods without the revision to show the same.
     pub const CONFIRMATION: i64 = 2;
@@ -72,16 +72,17 @@ impl Times {
     /// change may be what overloads their database.
     pub const SHARED_OUTAGE: i64 = 30;
 
-    /// How long a canary may leave a gate unanswered. In the shutdown of its node, a pod closes its
-    /// port and shows no mark until its containers have stopped.
+    /// How long a canary may leave a gate unanswered. When its node shuts down, a pod closes its
+    /// port, but shows no sign of the shutdown until its containers have stopped. That silence must
+    /// not count against the change.
     pub const SILENCE: i64 = 30;
     /// How long the next step of a release may take to show, after a source or a hook.
     pub const NEXT_RELEASE_STEP: i64 = 5;
     /// How long a change waits for the configs that have had no run since the operator's start.
     pub const FIRST_RUNS: i64 = 30;
 
-    /// How long a pod gets to recover on its old files, and all pods must be well before content is
-    /// tried again.
+    /// How long a pod gets to recover on its old files, and how long all pods must be healthy
+    /// before content is tried again.
     pub const RECOVERY: i64 = 20;
     /// A pod that stays down for this long on the old content has failed with that too.
     pub const STILL_DOWN: i64 = 30;
@@ -109,14 +110,14 @@ impl Times {
         self.long(600)
     }
 
-    /// How long pods get to recover from content that was taken back.
+    /// How long pods get to recover from content that was rolled back.
     #[must_use]
     pub fn aftermath(self) -> i64 {
         self.long(120)
     }
 
     /// The pause before content on which pods could not start is tried again, after so many
-    /// retries; `None` if it is not.
+    /// retries; `None` if there is no further retry.
     #[must_use]
     pub fn retry_pause(self, retries: u8) -> Option<i64> {
         let pause = [120, 300].get(usize::from(retries))?;
@@ -150,13 +151,14 @@ impl Times {
         self.long(3600)
     }
 
-    /// How long sources wait for a pending release. A Helm that was killed stays pending.
+    /// How long sources wait for a pending release. The wait needs a limit, because a release stays
+    /// pending if Helm was killed.
     #[must_use]
     pub fn pending_release(self) -> i64 {
         self.long(1800)
     }
 
-    /// How long a deploy tool gets to see that its release has failed, before content is taken
+    /// How long a deploy tool gets to see that its release has failed, before the content is rolled
     /// back.
     #[must_use]
     pub fn tool_answer(self) -> i64 {
@@ -272,7 +274,8 @@ impl Timeline<'_> {
         match arrival {
             _ if head.rollout_state.baking_since.is_some() => Window::Open,
             Arrival::Files { bake } => self.window_of_files(bake),
-            // Pods may suffer from the revision that a rollback replaced.
+            // After a rollback, pods may still suffer from the revision that was replaced. Their
+            // failures must not count against the restored content.
             _ if head.restored.is_some() => Window::Closed,
             Arrival::Pin { restart_age } => restart_age.map_or(Window::Closed, |age| {
                 let length = match self.rollout.health_gate() {
@@ -286,8 +289,9 @@ impl Timeline<'_> {
         }
     }
 
-    /// The Unix second by which an incident must have been over not to count. It was then the work
-    /// of a candidate that was withdrawn, or the pods have proven the content since.
+    /// The Unix second by which an incident must have ended in order not to count. Such an incident
+    /// is put down to a candidate that was rolled back in an outage, or the pods have started
+    /// successfully on the content since.
     #[must_use]
     pub fn forgiven_until(&self, code: Option<&String>) -> Option<i64> {
         let withdrawn_at = self.head.rollout_state.health.withdrawn_at;
@@ -319,7 +323,8 @@ impl Timeline<'_> {
             let bake = rollout.bake_time.map_or(0, |_| bake);
             self.times.observation_after(head.decided_at, bake)
         } else if head.rollout_state.highest > head.revision {
-            // Pods may suffer from a later candidate.
+            // Pods may suffer from a later candidate, so their failures do not count against the
+            // published revision.
             Window::Closed
         } else if rollout.bake_time.is_some() {
             after_publication(bake)

@@ -23,20 +23,21 @@ pub struct Desired {
     pub provenance: [u8; 32],
     /// The [`secrets_hash`](super::secrets_hash); `None` for content that was made elsewhere.
     pub secrets: Option<String>,
-    /// Whether it leaves out the rejected changes of other sources, whose rollback then stands.
+    /// Whether the content leaves out the rejected changes of other sources. The rollback of those
+    /// changes then stays in force.
     pub keeps_rollback: bool,
     /// Which of the sources' changes it has.
     pub extent: Extent,
     /// Whether it differs from the published content only in independent values.
     pub is_rotation: bool,
-    /// The undo in another config that it follows.
+    /// The undo in another config that has led to this content.
     pub undo: Option<Undo>,
 }
 
 /// An `undo` or a `rollback` in a config whose files are read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Undo {
-    /// When that config published it.
+    /// When that config published the undo.
     pub at: Timestamp,
     /// The hashes of earlier contents that differ from the desired one only in independent values.
     pub alike: Vec<String>,
@@ -49,8 +50,9 @@ pub enum Extent {
     Whole,
     /// Only some, which need not wait for the others.
     Partial,
-    /// Only independent values that all pods had until a pin restored older ones. These need no
-    /// candidate, during which a revoked password would stay.
+    /// Only independent values that all pods had until a pin restored older values. The older
+    /// values may include a revoked password, so the newer values return at once, without a
+    /// candidate.
     Regained,
 }
 
@@ -78,8 +80,9 @@ impl Desired {
         self.hash == hash || self.inputs.is_some() && self.inputs.as_ref() == inputs
     }
 
-    /// Whether the inputs and the provenance that a head with this content names are current. The
-    /// provenance of another version's files stays with them.
+    /// Whether the published Secret, which has this content, names the current inputs and
+    /// provenance. If another version of the operator has rendered its files differently, the
+    /// provenance belongs to those files, and is not compared.
     #[must_use]
     pub fn is_explained_by(&self, published: &PublishedHead) -> bool {
         let has_inputs = self.inputs.is_none() || self.inputs == published.head.inputs;
@@ -93,13 +96,14 @@ impl Desired {
 pub struct DecisionInput<'a> {
     /// The config's spec.
     pub spec: &'a DistributedConfigSpec,
-    /// The head.
+    /// The published Secret.
     pub observed: &'a ObservedHead,
     /// The candidate.
     pub candidate: &'a ObservedCandidate,
-    /// The revision log.
+    /// The history.
     pub log: &'a Log,
-    /// Whether the write of the head's log entry has failed without being rejected.
+    /// Whether the write of the published revision to the history has failed without being
+    /// rejected.
     pub is_archiving: bool,
     /// The content that the layers produce, or why they produce none.
     pub desired: &'a Result<Desired, Problems>,
@@ -184,13 +188,13 @@ pub enum Action {
     },
     /// Create a candidate with this content.
     CreateCandidate(Desired),
-    /// Update the rollout state in the head's annotations.
+    /// Update the rollout state in the annotations of the published Secret.
     UpdateRollout(Box<RolloutState>),
     /// Publish the candidate.
     PublishCandidate,
     /// Delete the candidate. No rollout refers to it.
     DeleteCandidate(Version),
-    /// List pods and ConfigReplicas by quorum, then decide again.
+    /// Make a consistent read of pods and ConfigReplicas, then decide again.
     Relist,
     /// Change nothing and report why the desired state cannot be reached.
     Block(BlockReason),
@@ -226,7 +230,7 @@ pub enum ApplyOutcome {
     Published {
         /// Why an older revision's content was restored.
         restored: Option<RestoreReason>,
-        /// The damage of the previous head, if there was any.
+        /// The damage of the previous published Secret, if there was any.
         repaired: Option<String>,
     },
     /// A step was taken, and the next one is due at once.
@@ -253,9 +257,10 @@ pub enum NoOpReason {
 pub enum RestoreReason {
     /// `spec.pin` names the revision.
     Pinned,
-    /// The head is missing or damaged, and the layers are invalid.
+    /// The published Secret is missing or damaged, and the layers are invalid.
     InvalidLayers(Problems),
-    /// The head is missing or damaged, and the content of the layers was never rolled out.
+    /// The published Secret is missing or damaged, and the content of the layers was never rolled
+    /// out.
     HeadLost,
     /// The published revision has failed.
     Rejected(Verdict),
@@ -268,23 +273,24 @@ pub enum BlockReason {
     Invalid(Problems),
     /// `spec.rollout` is contradictory.
     RolloutInvalid(Vec<String>),
-    /// The pinned revision is not in the log.
+    /// The pinned revision is not in the history.
     PinnedRevisionMissing {
         /// The pinned revision.
         revision: i64,
-        /// The revisions in the log.
+        /// The revisions in the history.
         available: Vec<i64>,
     },
-    /// Another object has the name of the head or the candidate.
+    /// Another object has the name of the published Secret or the candidate.
     NameTaken {
         /// `head` or `candidate`.
         object: &'static str,
         /// A description of the object.
         description: String,
     },
-    /// The head of a deleted config of this name still exists. Garbage collection will remove it.
+    /// The published Secret of a deleted config of this name still exists. Garbage collection will
+    /// remove it.
     AwaitingPredecessor,
-    /// This revision, the published or the last good one, is not in the log.
+    /// This revision, the published or the last good one, is not in the history.
     AwaitingArchive(i64),
     /// The content of the layers was rolled back, and no retry was requested.
     RolledBack(RolledBack),
@@ -295,7 +301,7 @@ pub enum BlockReason {
     Kept(Kept),
 }
 
-/// A failure of the published revision that takes nothing back.
+/// A failure of the published revision that rolls nothing back.
 #[derive(Debug, PartialEq, Eq, Clone)]
 pub struct Kept {
     /// What has failed, for people.
@@ -307,7 +313,7 @@ pub struct Kept {
 }
 
 impl Kept {
-    /// A verdict that takes nothing back.
+    /// A verdict that rolls nothing back.
     #[must_use]
     pub fn in_spite_of(verdict: Verdict, stay: Stay) -> Self {
         Self {
@@ -331,11 +337,11 @@ pub enum Stay {
     NoPodToSpare(Span),
     /// The last good content has failed too.
     OldContentFails,
-    /// No pod has started with it.
+    /// No pod has started with the revision.
     NoPodStarted,
-    /// Requests fail, and nothing shows that it is the cause.
+    /// Requests fail, and nothing shows that the revision is the cause.
     Unexplained,
-    /// It has passed its trial, and its pods fail a gate now.
+    /// The revision has passed its trial, and its pods fail a gate now.
     Proven,
 }
 

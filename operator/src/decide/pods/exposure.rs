@@ -33,7 +33,8 @@ impl<'a> Exposure<'a> {
     #[must_use]
     pub fn baseline(self) -> Baseline {
         let health = &self.pod.health;
-        // The head bridges what a new operator has not seen.
+        // A new operator has not seen the pod's past. That gap does not count if the published
+        // Secret records that the pod was healthy shortly before the switch.
         let has_gap = health.unknown_until >= Some(self.since)
             && health.well_at < Some(self.since - Times::LOOKBACK);
         if self.has_started_with_files() {
@@ -47,7 +48,8 @@ impl<'a> Exposure<'a> {
             .remembered_from(self.since)
             .max(self.since - Times::LOOKBACK);
         let recent = || earlier().filter(|one| one.from >= lately);
-        // Its back-off may go on under these files.
+        // A pod that crashed on an earlier change, which had not passed yet, may still be in its
+        // back-off under these files. So the pod counts as unhealthy before the switch.
         let is_of_unproven_change = |end: &Incident| {
             let first = health.unproven_since.filter(|first| *first < self.since);
             end.is_crash() && first.is_some_and(|first| (first..=self.since).contains(&end.from))
@@ -73,7 +75,8 @@ impl<'a> Exposure<'a> {
             || health.first_start >= since && health.unknown_until < since
     }
 
-    /// Whether the pod has no past of its own, but predecessors with which it can be compared.
+    /// Whether the pod is judged by its start: it has no past on other files, but it has
+    /// predecessors to compare it with.
     #[must_use]
     pub fn is_judged_by_start(self) -> bool {
         let health = &self.pod.health;
@@ -113,7 +116,7 @@ impl<'a> Exposure<'a> {
         all.filter(move |one| one.from >= self.since && !self.is_planned(one))
     }
 
-    /// When the last of them ended; `i64::MAX` while one lasts.
+    /// When the last of those incidents ended; `i64::MAX` while an incident lasts.
     #[must_use]
     pub fn troubled_until(self) -> Option<i64> {
         self.incidents()
@@ -135,7 +138,8 @@ impl<'a> Exposure<'a> {
         match exit.cause {
             // 143 is the end by SIGTERM.
             ExitCause::Own => matches!(exit.code, 0 | 143) && is_reload,
-            // An application that the files keep from passing its liveness probe ends in order too.
+            // An application also ends in order when the files make it fail its liveness probe. So
+            // an end in the time that this probe needs after the switch is not planned.
             ExitCause::Finished => {
                 let fatal = self.pod.health.probes.fatal;
                 is_reload || fatal.is_none_or(|(_, most)| !follows_switch(most))
@@ -206,7 +210,8 @@ impl<'a> Exposure<'a> {
     }
 
     /// Whether the pod has served on the content that it got at this time. Without a readiness
-    /// probe, a container is ready for the moment before it fails to start.
+    /// probe, even a container that fails to start is ready for a moment. So such a container must
+    /// also have run for a while.
     #[must_use]
     pub fn has_worked(self) -> bool {
         let health = &self.pod.health;
@@ -240,8 +245,8 @@ impl<'a> Exposure<'a> {
             })
     }
 
-    /// Describes a lasting failure that began with an earlier change, which these files have
-    /// followed before it had passed.
+    /// Describes a lasting failure that began with an earlier change, if these files have replaced
+    /// that change before it had passed.
     #[must_use]
     pub fn unproven_failure(self) -> Option<String> {
         let first = Self {
@@ -254,8 +259,9 @@ impl<'a> Exposure<'a> {
         (was_healthy && !self.pod.ready).then_some(how)
     }
 
-    /// The same, once these files have had their chance to end it. Without this rule, a password
-    /// that is rotated seconds after a bad edit would excuse that edit.
+    /// Describes the same failure, once these files have had their chance to end it. The pod was
+    /// unhealthy before these files, and so would not count against them. A password that is
+    /// rotated seconds after a bad edit would then let that edit pass.
     #[must_use]
     pub fn inherited_failure(self) -> Option<String> {
         let health = &self.pod.health;
@@ -273,7 +279,8 @@ impl<'a> Exposure<'a> {
     #[must_use]
     pub fn notice(self) -> u64 {
         let probes = self.pod.health.probes;
-        // A later restart must not move the deadline.
+        // A later restart delays the probes again, but must not move the deadline. So the delay
+        // counts only up to one start-up time.
         let delay = (probes.begin_at - self.since).clamp(0, probes.startup);
         u64::try_from(probes.notice.saturating_add(delay)).unwrap_or_default()
     }

@@ -18,7 +18,7 @@ use crate::{
 pub struct Groups<'a> {
     /// The pods that have the change.
     pub new: Vec<Exposure<'a>>,
-    /// The pods that show how the new ones would fare without it.
+    /// The pods that show how the new pods would fare without the change.
     pub old: Vec<&'a Pod>,
     /// When the step or the bake time began; `None` if there is neither.
     pub began: Option<Timestamp>,
@@ -50,8 +50,8 @@ impl<'a> Groups<'a> {
         }
     }
 
-    /// The pods of the published revision. Every pod with a sidecar gets that at once, so only pods
-    /// with fixed content can be old ones.
+    /// The pods of the published revision. Every pod with a sidecar gets that revision at once, so
+    /// only pods with fixed content can be old pods.
     #[must_use]
     pub fn of_published(head: &Head, inputs: &'a RolloutInputs) -> Self {
         let mut new = readers(head, inputs);
@@ -64,8 +64,8 @@ impl<'a> Groups<'a> {
     }
 }
 
-/// Pods of another workload may have other ports and other dependencies. So they stand in for the
-/// old pods only if the workloads of the new pods have none.
+/// The old pods to compare the new pods with. Pods of another workload may have other ports and
+/// other dependencies, so they count only if the workloads of the new pods have no old pods.
 fn comparable<'a>(new: &[Exposure<'_>], old: Vec<&'a Pod>) -> Vec<&'a Pod> {
     let workloads: BTreeSet<_> = new.iter().map(|new| &new.pod.health.workload).collect();
     let (peers, others): (Vec<_>, Vec<_>) = old
@@ -75,7 +75,7 @@ fn comparable<'a>(new: &[Exposure<'_>], old: Vec<&'a Pod>) -> Vec<&'a Pod> {
 }
 
 /// The pods with fixed content that have other content or another pod spec, except the last canary
-/// of a stalled release. Those without a node count only if no other is left.
+/// of a stalled release. Pods without a node count only if no other pod is left.
 #[must_use]
 pub fn old_pods<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<&'a Pod> {
     let stall = proofs::owed(head, inputs.code());

@@ -1,7 +1,8 @@
 //! What each pod says about a revision: by its crashes, its readiness and its reports.
 //!
-//! Blame needs pods that can be compared with something, failures within a bounded window, and more
-//! of them than `maxRejected`.
+//! A revision gets the blame only if more pods fail than `maxRejected` allows. A failure counts
+//! only within a bounded window, and only if the pod can be compared with its own past or with
+//! other pods.
 
 mod exposure;
 mod groups;
@@ -106,7 +107,8 @@ pub fn starts(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Starts 
     } else {
         let earlier = inputs.pinned.iter().filter(|pod| !pod.has(head));
         let restart_age = inputs.last_restart_age;
-        // The pods that have shown how long a start takes may all be gone.
+        // The pods that have shown how long a start takes may all be gone. The newest record of a
+        // successful start then gives that time.
         let recorded = head
             .rollout_state
             .health
@@ -128,8 +130,8 @@ pub fn starts(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Starts 
     }
 }
 
-/// Whether new pods run in addition to those that serve. Without a protected workload, the only
-/// sign of that is a ready pod of a ReplicaSet on other content.
+/// Whether the new pods are surge pods, which run in addition to the pods that serve. Without a
+/// protected workload, the only sign of that is a ready pod of a ReplicaSet on other content.
 fn has_surplus(head: &Head, inputs: &RolloutInputs) -> bool {
     let mut ready = inputs.staying_pinned().filter(|pinned| pinned.pod.ready);
     match &inputs.workload {
@@ -152,8 +154,9 @@ pub fn bake_time(rollout: &Rollout, asked: Option<Span>, pods: &[Exposure<'_>]) 
         .fold(asked.map_or(0, Span::seconds), u64::max)
 }
 
-/// The same for the published revision. A deploy tool waits for a protected workload, whose
-/// observation period follows anyway. So only its default grows, and only for a readiness probe.
+/// The bake time of the published revision. A deploy tool waits for the bake time of a protected
+/// workload, and an observation period follows anyway. So for such a workload only the default bake
+/// time is extended, and only for a readiness probe.
 #[must_use]
 pub fn bake_time_of_head(
     rollout: &Rollout,
@@ -184,7 +187,8 @@ pub fn of_candidate<'a>(
         exposed.iter().map(|pod| pod.since).max(),
     );
     let newest = newest.unwrap_or(began);
-    // Earlier steps have judged what came before, perhaps beside pods that are canary pods now.
+    // Earlier steps have judged the earlier incidents, perhaps by comparison with pods that are
+    // canary pods now. So this step does not judge those incidents again.
     let from = began.min(newest) - Times::REPORT_LAG;
     let last = began.max(newest);
     let trial = Trial {
@@ -219,7 +223,8 @@ fn allowed_each(rollout: &Rollout) -> IntOrPercent {
 pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) -> Finding<'a> {
     let groups = Groups::of_published(head, inputs);
     let mut exposed = groups.new.clone();
-    // A stale pod may be unready by `freshness.onStale`.
+    // `freshness.onStale` may make a stale pod unready, which is not the fault of the revision. So
+    // stale pods are left out.
     exposed.retain(|one| {
         inputs
             .replicas
@@ -229,7 +234,8 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
     exposed.extend(evicted(head.revision, inputs));
     let timeline = inputs.timeline(rollout, head);
     let bake = bake_time_of_head(rollout, rollout.bake_time, &exposed, inputs);
-    // Its steps have judged what came before the publication.
+    // The steps of a Canary have judged the incidents before the publication, so those incidents do
+    // not count again.
     let is_canary = rollout.strategy == Strategy::Canary;
     let rejected = rejections::counted(rollout, head, inputs);
 
@@ -252,18 +258,19 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
     trial.judge()
 }
 
-/// Whether pods may yet take the published revision back, or have failed with it.
+/// Whether pods may yet roll the published revision back, or have failed with it.
 #[must_use]
 pub fn is_in_doubt(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     let finding = of_head(rollout, head, inputs);
-    // What has not taken it back in the observation period was a stray failure.
+    // A failure that has not rolled the revision back in the observation period was a stray
+    // failure. After that period, only a grave failure keeps the revision in doubt.
     let has_passed = rollout.health_gate().is_some()
         && inputs.pinned.is_empty()
         && !finding.window().covers(inputs.now.as_second());
     finding.is_suspect() && (!has_passed || finding.is_grave())
 }
 
-/// Whether a pod would be no witness for a revision that it got now.
+/// Whether a pod has so much trouble that it could not judge a revision that it got now.
 #[must_use]
 pub fn is_unhealthy(pod: &Pod) -> bool {
     let since = pod.health.listed_at + 1;

@@ -1,7 +1,7 @@
 //! Says whether the pods without a change fail.
 //!
-//! They do if most of them do. Guarantees that a pod which merely starts, or which has come to wait
-//! for a node during the trial, is no evidence.
+//! The old pods fail if most of them fail. Guarantees that a pod does not count as failing if it is
+//! merely starting, or if it has begun to wait for a node during the trial.
 
 use quorate_crds::{Rollout, head::Head};
 
@@ -59,13 +59,14 @@ impl OldSide {
         }
     }
 
-    /// Whether they have lost their health during the trial.
+    /// Whether the old pods have lost their health during the trial.
     #[must_use]
     pub const fn has_gone_down(self) -> bool {
         self.down_for.is_some() && !self.had_failed
     }
 
-    /// Whether they had failed before it, and none is left that a wait would protect.
+    /// Whether the old pods had failed before the trial, and none is left that a wait would
+    /// protect.
     #[must_use]
     pub const fn is_lost(self) -> bool {
         self.had_failed && !self.serves
@@ -104,15 +105,17 @@ fn downtime(pod: &Pod, starts: Starts, trial_began: i64) -> Option<i64> {
 }
 
 fn was_down(pod: &Pod, since: i64) -> bool {
-    // Without a probe, a pod that keeps crashing is ready after each start.
+    // Without a probe, a pod that keeps crashing is ready after each start, and so has no lasting
+    // incident. Its earlier crashes show that it was down.
     let was_crashing = Stage::of(pod) == Stage::Crashing
         && Exposure { pod, since }.baseline() == Baseline::Unhealthy;
     was_crashing || pod.health.lasting().is_some_and(|down| down.from <= since)
 }
 
-/// Pods that were in trouble before show no outage by themselves. An outage keeps the release of a
-/// protected workload running, so it takes most of its pods. A config's change is merely rolled
-/// back and tried again, for which half of them are enough.
+/// The Unix second until which the old pods were in an outage. Pods that were in trouble before
+/// show no outage by themselves, so at least one pod must have been healthy. An outage keeps the
+/// release of a protected workload running, so most of its old pods must fail. A config's change is
+/// merely rolled back and tried again, so half of the old pods are enough.
 pub(crate) fn troubled_until(old: &[&Pod], since: i64, is_protected: bool) -> Option<i64> {
     let mut all = old.iter().map(|pod| Exposure { pod, since });
     all.find(|pod| pod.baseline() == Baseline::Healthy && pod.troubled_until().is_some())?;
@@ -136,7 +139,7 @@ pub(crate) fn troubled_until(old: &[&Pod], since: i64, is_protected: bool) -> Op
     })
 }
 
-/// When a pod that was down at this Unix second became ready again, if it still is.
+/// When a pod that was down at this Unix second became ready again, if it is still ready.
 fn recovery(pod: &Pod, second: i64) -> Option<i64> {
     let earlier = (pod.health.incidents.iter()).filter(|incident| incident.from <= second);
     let end = earlier.filter_map(|incident| incident.until).max()?;

@@ -11,7 +11,8 @@ use crate::{
 
 /// Why the published revision must be rolled back, or `None`.
 ///
-/// Without a good revision to roll back to, the reason stays for as long as pods reject.
+/// Without a good revision to roll back to, the verdict stays for as long as pods reject the
+/// revision.
 #[must_use]
 pub fn verdict(
     rollout: &Rollout,
@@ -25,8 +26,9 @@ pub fn verdict(
     excess(rollout, head, inputs).filter(|_| may_roll_back)
 }
 
-/// Whether all rejections have come in time, and the operator has not. That counts for an hour, and
-/// only with the health gate.
+/// Whether all rejections came before the deadline, although the operator sees them only after it.
+/// An absent operator must not leave the pods on rejected content, so these rejections count for
+/// another hour, but only with the health gate.
 fn was_missed(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     let deadline = rollout.progress_deadline().seconds();
     let end = head
@@ -39,7 +41,8 @@ fn was_missed(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
         && rejections(head, inputs).1.iter().all(is_in_time)
 }
 
-/// Whether more pods of one workload reject a revision than may. It needs the health gate.
+/// Whether more pods of one workload reject a revision than `maxRejected` allows. This rule applies
+/// only with the health gate.
 fn has_lost_a_workload(
     rollout: &Rollout,
     rejections: &[&ReplicaReport],
@@ -60,7 +63,7 @@ fn has_lost_a_workload(
     all.any(|(rejected, total)| rejected > rollout.max_rejected().at_most(total))
 }
 
-/// The reasons, if more pods reject the published revision than may.
+/// The verdict if more pods reject the published revision than `maxRejected` allows.
 #[must_use]
 pub fn excess(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<Verdict> {
     let (total, mut rejections) = rejections(head, inputs);
@@ -100,8 +103,10 @@ pub fn counted(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> usize 
         .count()
 }
 
-/// A vote or a Canary has already decided on pre-publish checks. Applications refuse a reload only
-/// when they get the files.
+/// Whether a rejection counts against the published revision. A vote or a Canary has already
+/// decided on the pre-publish checks, so under those strategies a failed check counts only in a
+/// Canary's bake time. A refused reload always counts, because an application can refuse only when
+/// it gets the files.
 fn counts(rollout: &Rollout, head: &Head, rejection: &ReplicaReport) -> bool {
     match rollout.strategy {
         Strategy::Immediate => true,

@@ -2,14 +2,14 @@
 //!
 //! | New pods | Old pods | [`Row`] |
 //! |---|---|---|
-//! | Well for the bake time | Well | `Passed` |
-//! | Well | Failing | `Cure` |
-//! | Failing | Well | `Failing` |
-//! | Failing | Failing, but well when the trial began | `Outage` |
+//! | Healthy for the bake time | Healthy | `Passed` |
+//! | Healthy | Failing | `Cure` |
+//! | Failing | Healthy | `Failing` |
+//! | Failing | Failing, but healthy when the trial began | `Outage` |
 //!
-//! A pod is *well* if it is ready, and passes each gate that counts. Guarantees that the time of an
-//! outage is no part of a bake time, and that a pod spec which was halted goes on only after a
-//! whole bake time, in which the gates that it had failed have seen it work.
+//! A pod is *healthy* if it is ready, and passes each gate that counts. Guarantees that the time of
+//! an outage is not part of a bake time. A pod spec that was halted goes on only after a whole bake
+//! time, in which the gates that it had failed have seen it work.
 
 use quorate_crds::{Gate, RollbackCause, Rollout, head::Head};
 
@@ -27,11 +27,11 @@ pub enum Row {
     Open,
     /// The rollout goes on, because the bake time is over.
     Passed,
-    /// It goes on early, because the change may be what the old pods need.
+    /// The rollout goes on early, because the change may be what the old pods need.
     Cure,
     /// The new pods alone fail.
     Failing,
-    /// Nothing is known of the change.
+    /// Both groups fail, so nothing is known of the change.
     Outage,
 }
 
@@ -39,13 +39,13 @@ pub enum Row {
 pub struct Sides {
     /// What they say together.
     pub row: Row,
-    /// How long a canary must be well: the bake time, unless its Deployment cannot wait as long.
+    /// How long a canary must be healthy: the bake time, unless its Deployment cannot wait as long.
     pub needed: i64,
-    /// How long the new pods have been well, if each gate that counts has passed.
+    /// How long the new pods have been healthy, if each gate that counts has passed.
     pub new_well_for: Option<i64>,
     /// How long most old pods have been failing.
     pub old_failing_for: Option<i64>,
-    /// What their health alone says.
+    /// What the health of the old pods says, without the gates.
     pub old: OldSide,
     /// A gate that the pod spec has failed before, and that has yet to see it work.
     pub owed_gate: Option<String>,
@@ -105,13 +105,15 @@ impl Sides {
         let owed_gate = stall
             .and_then(|stall| stall.gates.iter().find(is_owed))
             .cloned();
-        // A pod may have crashed since the last list.
+        // A pod may have crashed since the pods were last listed, so the time since that list does
+        // not count toward the bake time.
         let unseen = new
             .iter()
             .map(|new| inputs.now.as_second() - new.pod.health.listed_at)
             .fold(0, i64::max);
 
-        // Probes flip seconds apart, so the new pods may be about to show the same failure.
+        // Probes flip seconds apart, so the new pods may be about to show the same failure as the
+        // old pods. A cure counts only once the difference has lasted as long as the probes need.
         let notices = new
             .iter()
             .map(|exposure| exposure.pod.health.probes.readiness_notice);
@@ -119,8 +121,8 @@ impl Sides {
             new_well_for.min(old_failing_for) >= Some(notices.fold(Times::GRACE, i64::max));
         let is_cure = (has_lasted && gates().all(GateState::has_seen_it_work))
             || gates().any(|gate| gate.is_better);
-        // A wait that is over does not begin again for a suspicion, since serving pods would count
-        // as unavailable.
+        // If a Deployment's wait began again after its end, pods that serve would count as
+        // unavailable. So a suspicion only prolongs a wait that is still running.
         let waits = wait.is_some_and(|wait| wait.seconds > 0);
         let is_suspect = gates().any(GateState::is_suspect) && waits && tried < Some(longest);
         let fails = |gate: &GateState| {

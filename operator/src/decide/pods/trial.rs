@@ -1,8 +1,8 @@
 //! Judges a revision by the health of the pods that have it, beside those that do not.
 //!
-//! A pod speaks against a revision only by comparison: with its own past, or with the pods that
-//! started before it. Guarantees that each workload counts by itself, so that a large one cannot
-//! hide the loss of a small one.
+//! A pod counts against a revision only by comparison: with its own past, or with the pods that
+//! started before it. Guarantees that each workload counts by itself, so that a large workload
+//! cannot hide the loss of a small one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +25,7 @@ pub struct Trial<'a> {
     pub has_old_pods: bool,
     /// Incidents before this Unix second were judged already.
     pub judged_until: Option<i64>,
-    /// The time in which later ones count.
+    /// The time in which later incidents count.
     pub window: Window,
     /// Incidents that were over by this Unix second do not count.
     pub forgiven_until: Option<i64>,
@@ -33,11 +33,11 @@ pub struct Trial<'a> {
     pub bake: i64,
     /// How many pods may fail in all.
     pub allowed: usize,
-    /// How many of one workload may.
+    /// How many pods of one workload may fail.
     pub allowed_each: IntOrPercent,
     /// What is expected of pods that have started on the revision.
     pub starts: Starts,
-    /// How the pods without it do.
+    /// How the pods without the revision do.
     pub old_side: OldSide,
     /// Whether the pods are a protected workload's.
     pub is_protected: bool,
@@ -46,7 +46,7 @@ pub struct Trial<'a> {
 /// What one pod says about the revision.
 #[derive(Debug, PartialEq, Eq)]
 enum Evidence {
-    /// Nothing against it. The pod may still have to become ready.
+    /// Nothing counts against the revision. The pod may still have to become ready.
     Sound,
     /// The pod has failed in this way.
     Failed(String),
@@ -54,7 +54,7 @@ enum Evidence {
     Suspect,
     /// The pod has crashed, and there is nothing to compare that with.
     Doubtful,
-    /// It has failed, and so have the pods without the revision.
+    /// The pod has failed, and so have the pods without the revision.
     Shared,
     /// The pod was unhealthy before, and has not recovered for long enough.
     Excused,
@@ -87,7 +87,7 @@ pub struct Finding<'a> {
 }
 
 impl<'a> Trial<'a> {
-    /// Hears each pod.
+    /// Collects the evidence of each pod.
     #[must_use]
     pub fn judge(&self) -> Finding<'a> {
         let outage_end =
@@ -181,7 +181,8 @@ impl<'a> Trial<'a> {
                 Baseline::Unhealthy if outage_end == Some(i64::MAX) && one.has_relapsed() => {
                     return Evidence::Shared;
                 }
-                // It lacked the content of its release before, and now fails with it too.
+                // A new pod of a release may have been unhealthy only because it lacked the
+                // release's content. If it keeps crashing with that content too, it has failed.
                 Baseline::Unhealthy
                     if health.role == Role::New && !one.pod.ready && one.failed_starts() > 1 =>
                 {
@@ -208,7 +209,8 @@ impl<'a> Trial<'a> {
         let Some((incident, how)) = failure else {
             return otherwise;
         };
-        // A pod that stays down after an outage gets the time of a fresh start, and no more.
+        // An outage explains why a pod was down, but not why it stays down afterwards. So a pod
+        // with fixed content gets the time of a fresh start, and then counts as failed.
         let has_outlasted = |end: i64| {
             let is_down = health.origin.is_some() && incident.until.is_none();
             is_down && health.listed_at >= end.saturating_add(self.starts.expected(one.pod))
@@ -253,7 +255,8 @@ impl<'a> Finding<'a> {
         all
     }
 
-    /// Why the revision is to blame, if more pods have failed than may, in all or of one workload.
+    /// Why the revision is to blame, if more pods have failed than are allowed to, in total or in
+    /// one workload.
     #[must_use]
     pub fn blame(&self) -> Option<Verdict> {
         let excess = |whose: &str, pods: &[&Witness<'_>], allowed: usize| {
@@ -282,14 +285,15 @@ impl<'a> Finding<'a> {
         })
     }
 
-    /// Why a canary step without the health gate fails: more pods than may were healthy, and crash
-    /// again and again. One crash is not enough, since some applications reload by a restart.
+    /// Why a canary step without the health gate fails: more pods than allowed were healthy, and
+    /// now crash again and again. One crash is not enough, because some applications reload by a
+    /// restart.
     #[must_use]
     pub fn crash_loop(&self) -> Option<Verdict> {
         let loops = |witness: &&Witness<'_>| {
             let has_failed = matches!(witness.evidence, Evidence::Failed(_) | Evidence::Shared);
-            // A list shows only the last crash, but a run that began on the new files was not the
-            // first to end.
+            // A list of pods shows only the last crash, so the count may be too low. A run that
+            // began on the new files followed an earlier end, so its crash shows a loop.
             let has_failed_anew =
                 !witness.exposure.is_judged_by_start() && witness.exposure.failed_starts() > 0;
             has_failed && (witness.crashes > 1 || has_failed_anew)
@@ -311,7 +315,8 @@ impl<'a> Finding<'a> {
         })
     }
 
-    /// What such a step waits for: more pods than may fail have crashed, and may do so again.
+    /// What a step without the health gate waits for: more pods than allowed have crashed, and may
+    /// crash again.
     #[must_use]
     pub fn recent_crashes(&self) -> Option<String> {
         let may_loop = |witness: &&Witness<'_>| {
@@ -334,7 +339,7 @@ impl<'a> Finding<'a> {
     }
 
     /// Whether the pods that have failed were down before they got the revision, and have not
-    /// started on it since. They may have stayed down on any files.
+    /// started on it since. Such pods might have stayed down on any files.
     #[must_use]
     pub fn has_only_old_failures(&self) -> bool {
         let was_broken = |failed: Exposure<'_>| {
@@ -345,7 +350,8 @@ impl<'a> Finding<'a> {
         self.has_failures() && self.failed().all(was_broken)
     }
 
-    /// Names the gate `podsReady` in one of its verdicts, if the user knows of it.
+    /// Names the gate `podsReady` in one of its verdicts. The user of a protected workload does not
+    /// know of that gate, so it is not named there.
     #[must_use]
     pub fn by_gate(&self, gate: &str, verdict: Verdict) -> Verdict {
         if self.is_protected {
@@ -372,8 +378,8 @@ impl<'a> Finding<'a> {
         }
     }
 
-    /// Describes the pods if all have started with the revision, and keep crashing. With new code
-    /// they give no [`Self::blame`].
+    /// Describes the pods if all have started with the revision, and keep crashing. With a new pod
+    /// spec, such pods give no [`Self::blame`].
     #[must_use]
     pub fn failed_starts(&self) -> Option<String> {
         let keeps_crashing = |one: &Exposure<'_>| {
@@ -397,8 +403,8 @@ impl<'a> Finding<'a> {
         self.failed().count() + self.with(Evidence::Suspect).count() > self.allowed
     }
 
-    /// Whether the failures take back a revision that does not bake: most pods of a workload have
-    /// failed, or a quarter of them have crashed. One stray crash is never enough.
+    /// Whether the failures roll back a revision outside its bake time: most pods of a workload
+    /// have failed, or a quarter of them have crashed. One stray crash is never enough.
     #[must_use]
     pub fn is_grave(&self) -> bool {
         self.by_workload().into_values().any(|mut pods| {
@@ -415,7 +421,7 @@ impl<'a> Finding<'a> {
         })
     }
 
-    /// The time in which incidents of pods that follow the head count.
+    /// The time in which incidents count for pods that follow the published Secret.
     #[must_use]
     pub const fn window(&self) -> Window {
         self.window
@@ -427,7 +433,7 @@ impl<'a> Finding<'a> {
         self.failed().next().is_some()
     }
 
-    /// Whether a pinned pod is down, and has never run well.
+    /// Whether a pod with fixed content is down, and has never been healthy.
     #[must_use]
     pub fn cannot_start(&self) -> bool {
         self.failed().any(|Exposure { pod, .. }| {
@@ -439,7 +445,7 @@ impl<'a> Finding<'a> {
     }
 
     /// Describes the pods that have failed together with the pods without the revision, if more
-    /// have failed than may.
+    /// pods have failed than are allowed to.
     #[must_use]
     pub fn shared_failure(&self) -> Option<Verdict> {
         let shared = self.with(Evidence::Shared).count();
@@ -475,7 +481,8 @@ impl<'a> Finding<'a> {
         read.next() == Some(false) && !read.any(|has_read| has_read)
     }
 
-    /// Whether the pods cannot judge the revision now, through no fault of it.
+    /// Whether the pods cannot judge the revision now, for a reason that is not the revision's
+    /// fault.
     #[must_use]
     pub fn is_held(&self) -> bool {
         let waiting = self
@@ -493,8 +500,9 @@ impl<'a> Finding<'a> {
         lacks_image || !self.witnesses.is_empty() && waiting.count() == self.witnesses.len()
     }
 
-    /// Those of these pods that only have to be ready. Some pod of a release is nearly always
-    /// starting, so those are not awaited once one of them is ready.
+    /// Those of these pods that only have to be ready. During a release some new pod is nearly
+    /// always starting, and would keep the gate waiting. So starting pods are left out once a new
+    /// pod of their workload is ready.
     #[must_use]
     pub fn witnesses(&self, pods: &[&'a Pod]) -> Vec<&'a Pod> {
         let others = self.witnesses.iter();

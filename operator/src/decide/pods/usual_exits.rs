@@ -1,7 +1,7 @@
 //! Tells the exits of a worker that recycles itself from crashes, whatever code it ends with.
 //!
-//! Guarantees that only what pods did before a change excuses the pods that have it, and only after
-//! a run of a comparable length.
+//! Guarantees that an exit is ignored only if pods had the same exit before the change, and only
+//! after a run of a comparable length.
 
 use quorate_crds::{Rollout, UsualExit, head::Head};
 
@@ -10,7 +10,7 @@ use crate::{
     store::health::{ExitCause, Incident, PodHealth},
 };
 
-/// The most exits that a head keeps.
+/// The most exits that the published Secret keeps.
 const MAX_EXITS: usize = 4;
 
 /// By which factor the lengths of two runs may differ.
@@ -30,8 +30,8 @@ fn after_work(end: &Incident) -> Option<UsualExit> {
     })
 }
 
-/// The exits to expect of the change that follows this head. Known ones stay until a pod has
-/// clearly outlived them, since the present pods may be too young to show any.
+/// The exits to expect during the change that follows this published revision. The present pods may
+/// be too young to have shown any exit, so a known exit stays until a pod has clearly outlived it.
 #[must_use]
 pub fn before_change(head: &Head, inputs: &RolloutInputs) -> Vec<UsualExit> {
     let proven = inputs
@@ -45,7 +45,8 @@ pub fn before_change(head: &Head, inputs: &RolloutInputs) -> Vec<UsualExit> {
         .chain(readers.map(|(pod, _)| pod))
         .map(|pod| &pod.health)
         .collect();
-    // A run that has seen other files may have ended because of them.
+    // A run that has seen other files may have ended because of them, so only runs that began on
+    // the present files count.
     let with_these_files = |health: &PodHealth| {
         let is_unchanged =
             |end: &&Incident| end.exit.as_ref().map(|exit| exit.started_at) >= health.switched_at;
@@ -72,7 +73,7 @@ fn is_alike(one: &UsualExit, other: &UsualExit) -> bool {
     one.container == other.container && one.code == other.code
 }
 
-/// Marks such exits as ends after work, for as long as a change is judged.
+/// Marks the usual exits as ends after work, for as long as a change is judged.
 pub fn excuse(inputs: &mut RolloutInputs, rollout: &Rollout, head: &Head) {
     let usual = &head.rollout_state.health.usual_exits;
     if usual.is_empty() {

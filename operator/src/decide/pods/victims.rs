@@ -11,7 +11,7 @@ use crate::{
 pub enum Damage {
     /// It is not ready.
     Unready,
-    /// It cannot reload, so it may run the content that was taken back.
+    /// It cannot reload, so it may still run the content that was rolled back.
     Reload,
     /// A gate fails on it.
     Gate,
@@ -78,7 +78,9 @@ impl<'a> Victims<'a> {
     /// How a pod that had the content is still broken, although it has had time to recover.
     #[must_use]
     pub fn lasting(self, pod: &Pod) -> Option<Damage> {
-        // The successor of such a pod might not start on the published files.
+        // A pod that needs the content of its release might get a successor that cannot start on
+        // the published files. So while the pod is ready, it does not count as broken, and is not
+        // evicted.
         let must_stay = pod.ready && pod.health.role == Role::Unsuited;
         let (damage, since) = self.damage(pod).filter(|_| self.has(pod) && !must_stay)?;
         let health = &pod.health;
@@ -95,8 +97,8 @@ impl<'a> Victims<'a> {
             .then_some(damage)
     }
 
-    /// The pods that had the content, and are still broken. One that has gone down since may have
-    /// another trouble, which must not hold a correction back.
+    /// The pods that had the content, and are still broken. A pod that has gone down only after the
+    /// rollback may have another problem. It is left out, so that it does not delay a correction.
     pub fn down(self) -> impl Iterator<Item = &'a Pod> {
         self.staying().filter(move |pod| {
             self.damage_until(pod, self.at + Times::REPORT_LAG)
@@ -105,14 +107,15 @@ impl<'a> Victims<'a> {
         })
     }
 
-    /// Whether most pods are down. A change may be their cure, so it must not wait for them.
+    /// Whether most pods are down. A change may be their cure, so it must not wait for their
+    /// recovery.
     #[must_use]
     pub fn are_most_pods_down(self) -> bool {
         self.staying().filter(|pod| !pod.ready).count() * 2 > self.staying().count()
     }
 
-    /// The victims that are still broken, and the successors that have yet to become ready. The
-    /// pods of a release are not awaited, since they may lack nothing but its content.
+    /// The affected pods that are still broken, and the successors that have yet to become ready.
+    /// The pods of a release are not awaited, because they may only lack the release's content.
     pub fn awaited(self) -> impl Iterator<Item = &'a Pod> {
         let all = self.inputs.victims.as_ref().map_or(0, |all| all.pods.len());
         let awaits_successors =
