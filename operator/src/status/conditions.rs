@@ -1,5 +1,5 @@
 //! Computes the conditions Ready, Reconciling and Stalled. Their message is only a cause here, from
-//! which the [`account`](super::account) makes the one that people read.
+//! which [`account`](super::account) makes the message that people read.
 
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, Phase, head::Head};
@@ -90,7 +90,7 @@ fn kept(Kept { failure, stay, .. }: &Kept) -> String {
              down for {deadline}"
         ),
         Stay::OldContentFails => "it stays, since the last good content has failed too",
-        // Only a protected workload has these.
+        // Only a protected workload has these reasons to stay.
         Stay::Halted | Stay::NewPodSpec | Stay::NoPodStarted | Stay::Unexplained | Stay::Proven => {
             "it stays"
         }

@@ -38,7 +38,8 @@ impl DeliveryInputs {
         config: &DistributedConfig,
         revision: i64,
     ) -> [Option<(Reason, String)>; 2] {
-        // The restarts of the config itself come first, unless they are done.
+        // The condition can show only one message. The config's own restarts come first, unless
+        // they are done, and then the protected workloads that read its outputs.
         let of_readers = Verdict::of(config, &self.delivery, revision).map(|of| of.condition());
         let all = self
             .of_restarts(config, revision)

@@ -164,7 +164,8 @@ pub fn rollout_events(
             );
         }
     }
-    // The previous status shows the pause already, even if its event has expired.
+    // The event of a long pause may have expired, and would be created again. So there is no event
+    // if the previous status shows the pause already.
     if active.paused && !matches!(status.phase, Some(Phase::Paused | Phase::Suspended)) {
         let by = if config.spec.suspend {
             "spec.suspend"
@@ -194,7 +195,7 @@ pub fn restart_events(
     let is_protected = config.spec.workload.is_some();
     let event = |restart: &RestartStatus| {
         let (type_, reason, text) = match restart.state {
-            // The account of a protected workload has the events for these.
+            // For a protected workload, the events of its states cover these steps.
             RestartState::Restarting | RestartState::Failed if is_protected => return None,
             RestartState::Restarting => ("Normal", "Restarting", "restarts"),
             RestartState::Restarted => ("Normal", "Restarted", "is available"),
@@ -252,7 +253,8 @@ pub fn condition_warning(
     let revision = snapshot
         .and_then(HeadSnapshot::published)
         .unwrap_or_default();
-    // Each further rejection or candidate changes the message, but requires no new event.
+    // Each further rejection or candidate changes the message, and would cause a new event. So for
+    // these reasons the event is identified by the revision, and not by the message.
     let (identity, same) = if matches!(conditions.reason, Reason::Rejected | Reason::RolloutStarved)
     {
         (
@@ -318,7 +320,8 @@ pub fn access_warning(
     Some(draft.build(config, now))
 }
 
-/// The warning that the published revision is not in the log, once for each revision and reason.
+/// The warning that the published revision is not in the history, once for each revision and
+/// reason.
 #[must_use]
 pub fn archive_warning(
     config: &DistributedConfig,

@@ -23,27 +23,27 @@ pub struct Findings {
     pub recheck_after: Option<Duration>,
     /// Whether the change waits for the rollout of another config.
     pub awaits_other_config: bool,
-    /// The layers with `waitForRollout` whose trial holds no change back.
+    /// The layers with `waitForRollout` whose trial delays no change.
     pub bypassed: Vec<String>,
     /// The other cluster whose files the ClusterQuorum has decided on.
     pub decided_by: Option<String>,
-    /// What has become of its independent sources.
+    /// What has become of the config's independent sources.
     pub independence: Option<Box<Independence>>,
     /// The hash of a pinned workload's present sources.
     pub behind_pin: Option<String>,
     /// What the sources of a protected workload amount to.
     pub sources: Option<Content>,
-    /// Those of them whose changes the published content lacks.
+    /// The sources whose changes the published content lacks.
     pub lacking: Vec<LackingSource>,
-    /// The Secrets in which another workload differs from it, each with that workload.
+    /// The Secrets in which another workload differs from this workload, each with that workload.
     pub differing_secrets: Vec<(Source, WorkloadRef)>,
-    /// Its live sources that have changed since a pod was created, each with that time.
+    /// The workload's live sources that have changed since a pod was created, each with that time.
     pub outdated_by: BTreeMap<Source, Timestamp>,
-    /// The state that its head needs before any decision.
+    /// The state that the workload's published Secret needs before any decision.
     pub upkeep: Option<RolloutState>,
-    /// The last write of each of its sources.
+    /// The last write of each source of the workload.
     pub writes: BTreeMap<Source, LastWrite>,
-    /// For each of its sources that is an output, what a person must correct in its place.
+    /// For each source that is an output, what a person must correct in its place.
     pub origins: BTreeMap<String, String>,
     /// The pod template that was judged.
     pub template: Option<TemplateId>,
@@ -56,7 +56,7 @@ pub struct Findings {
 }
 
 impl Findings {
-    /// Adds the findings to a new status. `None` stands for the config's unchanged one.
+    /// Adds the findings to a new status. `None` stands for the config's unchanged status.
     #[must_use]
     pub fn add_to(
         &self,

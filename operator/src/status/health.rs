@@ -155,7 +155,7 @@ impl Troubles {
     }
 }
 
-/// What is left of content on which a pod has failed.
+/// Describes a pod that still suffers from content on which it has failed.
 fn aftermath(head: &Head, pod: &Pod, inputs: &RolloutInputs) -> Option<(Reason, String)> {
     let name = &pod.name;
     if pod.health.role == Role::Unsuited {
@@ -231,8 +231,9 @@ fn symptom(exposure: Exposure<'_>) -> Option<(Reason, String)> {
     }
 }
 
-/// Takes `Ready` from a revision that is to blame, for as long as pods fail. Pinned pods need no
-/// blame for that, if half of them fail or all that have the current template.
+/// Sets `Ready` to False if the published revision is to blame, for as long as pods fail. Pods with
+/// fixed content need no blame for that. It is enough that half of them fail, or all that have the
+/// current template.
 #[must_use]
 pub fn with_health(conditions: ConditionSet, head: &Head, inputs: &RolloutInputs) -> ConditionSet {
     let still_fail = || {

@@ -30,9 +30,9 @@ pub enum ValueState {
     OnItsWay,
     /// It has failed validation, for this reason.
     Held(String),
-    /// It was taken back.
+    /// It was rolled back.
     Rejected(RolledBack),
-    /// A pin has taken it back.
+    /// A pin has rolled it back.
     Undone,
     /// It goes with the other changes.
     Bound,
@@ -51,7 +51,7 @@ struct Value {
 pub struct Independence {
     /// The digest of the other sources and the spec, if the published inputs are stored.
     pub edit: Option<String>,
-    /// Whether these have a change that is stuck.
+    /// Whether the other sources or the spec have a change that is stuck.
     pub lacks_edit: bool,
     /// The rollback that keeps what was written from the pods.
     pub rollback: Option<RolledBack>,
@@ -130,7 +130,7 @@ impl Independence {
         own.map(|value| &value.state)
     }
 
-    /// Whether the edit was taken back, so that any trial is that of an independent value.
+    /// Whether the edit was rolled back, so that any trial is the trial of an independent value.
     #[must_use]
     pub const fn has_rejected_edit(&self) -> bool {
         self.lacks_edit && self.rollback.is_some() && !self.has_edit_on_its_way
@@ -142,7 +142,7 @@ impl Independence {
         !self.lacks_edit && !self.values.is_empty()
     }
 
-    /// Identifies what a pin keeps from the pods. A value that passes it does not count.
+    /// Identifies what a pin keeps from the pods. A value that passes the pin does not count.
     #[must_use]
     pub fn behind_pin(&self) -> Option<String> {
         let held = self
@@ -172,8 +172,8 @@ impl Independence {
         waiting.extend(stuck.filter_map(|value| value.input.object().cloned()));
     }
 
-    /// The conditions of the stuck change, in the place of those of the values that go on beside
-    /// it.
+    /// The conditions of the stuck change. The progress of independent values would hide that
+    /// change, so these conditions replace the conditions of the values.
     #[must_use]
     pub fn conditions(&self, decided: ConditionSet, problems: Option<&Problems>) -> ConditionSet {
         use Reason::{Published, RolledBack, RolloutPaused, RolloutProgressing, RolloutStarved};
@@ -192,7 +192,8 @@ impl Independence {
         problems.map(invalid).or_else(rejected).unwrap_or(decided)
     }
 
-    /// The notes of the account, whose cause may already tell of the `shown` rollback.
+    /// The notes of the status. The `shown` rollback gets no note, because the cause already
+    /// describes it.
     #[must_use]
     pub fn notes(&self, head: &Head, shown: Option<i64>) -> Vec<String> {
         let independent = || {

@@ -73,7 +73,7 @@ const MAX_MESSAGE_BYTES: usize = 8 * 1024;
 /// The type of the condition about `spec.access`.
 const ACCESS_CONDITION: &str = "AccessGranted";
 
-/// The type of the condition that exists while the published revision is not in the log.
+/// The type of the condition that exists while the published revision is not in the history.
 const ARCHIVE_CONDITION: &str = "Archived";
 
 /// The limit for sources in a status.
@@ -89,7 +89,7 @@ pub struct StatusInputs<'a> {
     pub conditions: &'a ConditionSet,
     /// The condition about `spec.access`.
     pub access: Option<&'a AccessStatus>,
-    /// The head and the log; `None` if they could not be read.
+    /// The published Secret and the history; `None` if they could not be read.
     pub snapshot: Option<&'a HeadSnapshot>,
     /// The pods and their reports.
     pub rollout: Option<&'a RolloutInputs>,
@@ -136,7 +136,7 @@ fn candidate_status(
     }
 }
 
-/// The account that a config's status shows.
+/// The `status.account` that a config shows now.
 fn shown_account(config: &DistributedConfig) -> Option<&Account> {
     config.status.as_ref()?.account.as_deref()
 }
@@ -187,13 +187,15 @@ pub fn new_status(
 ) -> Option<DistributedConfigStatus> {
     let old = config.status.clone().unwrap_or_default();
     let mut status = DistributedConfigStatus {
-        // After a failed run, revision and pods still describe an earlier generation.
+        // After a failed run, the revision and the pods still describe an earlier generation, so
+        // the new generation must not count as observed.
         observed_generation: match inputs.conditions.ready {
             Some(_) => config.metadata.generation,
             None => old.observed_generation,
         },
         phase: phase(inputs.conditions),
-        // After a restart, the previous status is more useful than none.
+        // After a restart, the operator may not know the agreement yet. The previous agreement is
+        // more useful than none, so it is kept.
         agreement: inputs.agreement.clone().or(old
             .agreement
             .clone()

@@ -1,7 +1,7 @@
 //! Decides what people are told outside the cluster: rollbacks, held changes and recoveries.
 //!
-//! Each notice stems from one write that only one operator can make, so none is sent twice. The
-//! output of checks and hooks is left out, since a chat has other readers than the status.
+//! Each notice stems from one write that only one operator can make, so no notice is sent twice.
+//! The output of checks and hooks is left out, because a chat has other readers than the status.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use quorate_crds::{Account, DistributedConfig, DistributedConfigStatus, WorkloadRef};
@@ -33,7 +33,7 @@ pub struct Notice {
 }
 
 impl Notice {
-    /// `without_output` stands for a message that may quote a program.
+    /// If `message` may quote a program, `without_output` is sent in its place.
     pub(crate) fn new(
         config: &DistributedConfig,
         event: &'static str,
@@ -51,7 +51,8 @@ impl Notice {
             let Key { namespace, name } = &key;
             shown += &format!(". `kubectl quorate status {name} -n {namespace}` shows the rest.");
         }
-        // Chat tools would make links and mentions of these.
+        // Chat tools would turn these characters into mentions and links, so a zero-width space
+        // breaks them up.
         let inert = (shown.replace('@', "@\u{200b}")).replace("](", "]\u{200b}(");
         let text = format!("Quorate: {subject}: {inert}");
         Self {
@@ -77,7 +78,7 @@ impl Notice {
         Some(Self::new(config, "RolledBack", &message, plain.as_deref()))
     }
 
-    /// The notice in the words of an account.
+    /// The notice in the words of a status.
     #[must_use]
     pub fn of_account(config: &DistributedConfig, event: &'static str, told: &Told) -> Self {
         let plain = told.without_output.as_deref();
@@ -104,7 +105,8 @@ impl Notice {
         }
         if holds(ready) {
             let (was_ready, stalled) = (was_ready?, find(old?, "Stalled")?);
-            // Otherwise a rollout has merely ended, or a call had failed.
+            // A config also becomes ready when a rollout ends, or after a failed call. That is no
+            // recovery, so a notice is sent only if the config was stalled.
             let was_stalled =
                 holds(stalled) || stalled.last_transition_time.0 > was_ready.last_transition_time.0;
             let message = format!("recovered: {}", ready.message);

@@ -83,14 +83,15 @@ impl<'a> Verdict<'a> {
         all.max_by_key(|verdict| verdict.standing)
     }
 
-    /// Reads the status of a workload. Only a failure that the output has a part in counts.
+    /// Reads the status of a workload. A failure counts only if the output has a part in it.
     fn of_reader(reader: &'a DistributedConfig, source: Source) -> Option<Self> {
         let (status, account, name) = (
             reader.status.as_ref()?,
             shown_account(reader)?,
             source.to_string(),
         );
-        // Only a state that passes by itself is worth a wait.
+        // A workload whose state is unknown and stalled will not judge the output by itself, and
+        // the config would wait forever. So such a workload is ignored, like an unprotected one.
         let is_stalled = shown_condition(reader, "Stalled").is_some_and(|one| one.status == "True");
         let is_unknown = account.state == State::Unknown;
         let is_unjudged = account.state == State::Unprotected || is_unknown && is_stalled;
@@ -101,7 +102,8 @@ impl<'a> Verdict<'a> {
         let current = account.change.as_ref().filter(has_it);
         let object = source.within(&Key::of(reader).namespace);
         let is_lacking = status.waiting_sources.contains(&object.to_string());
-        // A later change of another source may have passed the one that was stopped.
+        // A later change of another source may have overtaken the change that was stopped, so the
+        // stopped change is also looked up in the list of changes.
         let stopped = (account.history.iter().find(has_it))
             .filter(|last| is_lacking && last.outcome.is_failure());
         let change = current.or(stopped);
@@ -124,7 +126,8 @@ impl<'a> Verdict<'a> {
             _ => Standing::Done,
         };
         Some(Self {
-            // A failed run says nothing of a trial, which must not count as its success.
+            // A failed run says nothing about a trial, and must not count as its success. So an
+            // unknown state is at least `Unseen`.
             standing: if is_unknown {
                 standing.max(Standing::Unseen)
             } else {
@@ -189,7 +192,8 @@ impl<'a> Verdict<'a> {
     }
 }
 
-/// A workload that is paused, or has a partition, waits without a deadline.
+/// The standing of a workload that has yet to finish with an output. A workload that is paused, or
+/// has a partition, waits without a deadline, and so awaits a person.
 fn in_progress(account: &Account) -> Standing {
     if account.state.needs_person() || account.state == State::Waiting && account.next.is_some() {
         Standing::AwaitsPerson
@@ -198,7 +202,8 @@ fn in_progress(account: &Account) -> Standing {
     }
 }
 
-/// Whether an output is about to be written. One that cannot be written has a condition of its own.
+/// Whether an output is about to be written. An output that cannot be written does not count,
+/// because it has a condition of its own.
 fn is_due(config: &DistributedConfig, output: &OutputStatus, revision: i64) -> bool {
     let mut wanted = config.spec.outputs.iter();
     let wanted = wanted.find(|of| of.kind == output.kind && of.name == output.name);
@@ -215,8 +220,9 @@ fn is_older(seen: &str, written: &str) -> bool {
     }
 }
 
-/// Takes `Ready` from a config whose output a workload has stopped. A trial that goes on leaves it
-/// as it is, as restarts do, since a deploy tool may wait for it before it applies the workload.
+/// Sets `Ready` to False for a config whose output a workload has stopped. A first trial leaves
+/// `Ready` as it is, as restarts do, because a deploy tool may wait for the config before it
+/// applies the workload.
 #[must_use]
 pub fn with_rejected_outputs(
     conditions: ConditionSet,
@@ -227,7 +233,8 @@ pub fn with_rejected_outputs(
     match revision.and_then(|revision| Verdict::of(config, delivery, revision)) {
         _ if conditions.ready != Some(true) => conditions,
         Some(verdict) if verdict.has_failed() => stalled(Reason::OutputRejected, verdict.cause()),
-        // Otherwise each further try of a bad change would count as a recovery.
+        // If the config were ready during each further try of a bad change, each try would count as
+        // a recovery. So the config stays unready.
         Some(verdict) if verdict.standing == Standing::Retrying => {
             reconciling(Reason::RolloutProgressing, verdict.cause())
         }
@@ -280,8 +287,8 @@ pub fn add_output_writers(
     }
 }
 
-/// Names what a person must correct in place of a config's output, which the operator would only
-/// overwrite: the sources of the change that the config has published.
+/// Names the sources of the change that a config has published. A person must correct these
+/// sources, because the operator would only overwrite a correction of the output.
 fn origin(writer: &DistributedConfig) -> String {
     let own = format!("dcfg/{}", writer.name_any());
     let published = writer.status.as_ref().and_then(|status| status.revision);

@@ -44,12 +44,14 @@ pub(super) fn pod_counts(
             None if inputs.notified_revisions.get(&pod.uid) == Some(&head.revision) => {
                 delivered += 1;
             }
-            // The old pods of a release keep their files until they are replaced.
+            // The old pods of a release keep their files until they are replaced, so they are not
+            // late.
             Some(_) if head.rollout_state.holds(&pod.uid) && pod.health.role != Role::Unsuited => {}
             Some(_) if fallback::of_pod(head, pod, inputs).is_some() => stale += 1,
             // A pod that runs a canary's candidate is not late.
             Some(_) if replica.and_then(|r| r.running_revision) > Some(head.revision) => {}
-            // A reload hook may have a delay of minutes.
+            // A reload hook may have a delay of minutes, so a ready pod that is still reloading is
+            // pending, and not stale.
             Some(_) if pod.ready && replica.is_some_and(|r| r.reload.revision.is_some()) => {
                 pending += 1;
             }
@@ -79,7 +81,8 @@ pub(super) fn pod_counts(
     if unhealthy > 0 {
         summary += &format!(" ({unhealthy} unhealthy)");
     }
-    // Rejections that arrived during this run have yet to get their rollback.
+    // Rejections that arrived during this run have yet to get their rollback. The result is not
+    // final until then, so these pods also count as pending.
     if head.last_good.is_some()
         && !head.is_pinned(&config.spec)
         && !config.spec.suspend
@@ -104,8 +107,8 @@ pub(super) fn pod_counts(
     (desired > 0 || pending > 0 || config.spec.selector.is_some()).then_some(counts)
 }
 
-/// Whether a pod is on its way that will judge a change: it starts, succeeds one that ends, or
-/// cannot check the files yet.
+/// Whether a pod is on its way that will judge a change: a pod that starts, the successor of a pod
+/// that ends, or a pod that cannot check the files yet.
 fn awaits_a_pod(head: &Head, inputs: &RolloutInputs) -> bool {
     let is_coming = |pod: &Pod| match inputs.replicas.get(&pod.uid) {
         Some(report) => {

@@ -28,7 +28,7 @@ use crate::{
 /// The reason of a Deployment's verdict by which the chart's webhook selects its status.
 const RELEASE_FAILED: &str = "ReleaseFailed";
 
-/// Takes `Ready` from a protected workload that does not run the published content yet.
+/// Sets `Ready` to False for a protected workload that does not run the published content yet.
 #[must_use]
 pub fn with_restart(
     conditions: ConditionSet,
@@ -62,8 +62,8 @@ pub fn with_restart(
     }
 }
 
-/// Takes `RolledBack` from a config whose workloads have stopped short of replacing the pods with
-/// the rejected content.
+/// Replaces the reason `RolledBack` if a config's workloads have stopped short of replacing the
+/// pods with the rejected content.
 #[must_use]
 pub fn with_leftovers(
     conditions: ConditionSet,
@@ -108,7 +108,7 @@ pub(super) fn leak(head: &Head, inputs: &RolloutInputs) -> Option<String> {
         halt::standing(head, inputs).filter(|failure| Traits::of(failure.cause).outlasts_readiness);
     let ready = (inputs.staying_pinned()).filter(|pinned| pinned.pod.ready && pinned.has(head));
     let names = name_list(ready.map(|pinned| pinned.pod.name.as_str()));
-    // An eviction takes a moment.
+    // An eviction takes a moment, so the pods are named only once the failure has lasted.
     let has_lasted = |failure: &&FailedRelease| {
         (failure.failed_at)
             .is_none_or(|at| inputs.seconds_since(at).cast_signed() >= Times::REPORT_LAG)
@@ -145,7 +145,8 @@ pub fn workload_verdict(
         () if rollback.is_some() => Reason::RolledBack.as_str(),
         () => Some(conditions.reason.as_str()).filter(|_| conditions.stalled)?,
     };
-    // The verdict stands while a later change or a second try is under way.
+    // The verdict stays on the workload while a later change or a second try is under way. The
+    // conditions are then about that trial, so the message comes from the rollback or the failure.
     let message = match (rollback, failure) {
         _ if account.state.needs_person() => conditions.message.clone(),
         (Some(rollback), _) => account::taken_back(config, Some(account), (head, rollback)).0,
@@ -215,7 +216,7 @@ pub fn workload_event(
     Draft::warning(0, reason, note).about(reference(workload), now)
 }
 
-/// The warning on a source whose change was taken back.
+/// The warning on a source whose change was rolled back.
 #[must_use]
 pub fn refusal_event(
     config: &DistributedConfig,

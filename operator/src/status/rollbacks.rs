@@ -1,4 +1,4 @@
-//! Words what the head records of a rollback beside its reason.
+//! Puts into words what the published Secret records of a rollback, beside its reason.
 
 use quorate_crds::{ContentStanding, DistributedConfig, RollbackCause, RolledBack, head::Head};
 
@@ -31,7 +31,8 @@ pub(super) fn explain(head: &Head, rollback: &RolledBack) -> String {
     rollback.reason.clone() + &next_try.unwrap_or_default()
 }
 
-/// The recorded cause. A guess from the reason would depend on the output that it quotes.
+/// The recorded cause of a rollback. The cause is never guessed from the reason, because the guess
+/// would depend on the output that the reason quotes.
 pub(super) fn cause(head: &Head, rollback: &RolledBack) -> RollbackCause {
     let rejected = head.rollout_state.rejected(&rollback.hash);
     let own = rejected.filter(|rejected| rejected.rollback.revision == rollback.revision);

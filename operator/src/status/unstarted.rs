@@ -25,7 +25,8 @@ pub fn with_start_command(
     );
     if is_held && snapshot.head().is_none() {
         conditions.message += ", so pods cannot start";
-        // The account of a sidecar's config has that advice as its next step.
+        // The status of a sidecar's config has that advice as its next step, so only a protected
+        // workload gets it in the message.
         if config.spec.workload.is_some() {
             conditions.message += &format!(": {}", way_to_start(config));
         }
@@ -42,8 +43,8 @@ pub(super) fn way_to_start(config: &DistributedConfig) -> String {
     )
 }
 
-/// Takes `Ready` from a config while pods cannot read it. `listed` are those that the list of its
-/// pods has shown, each with its remedy.
+/// Sets `Ready` to False while pods cannot read a config. `listed` has the pods that a list has
+/// shown, each with its remedy.
 #[must_use]
 pub fn with_waiting_pods(
     conditions: ConditionSet,
@@ -51,7 +52,7 @@ pub fn with_waiting_pods(
     without_access: &[WaitingPod],
 ) -> ConditionSet {
     let mut pods: BTreeMap<_, _> = listed.into_iter().collect();
-    // The watch knows better than a list, which may be older than a change of `spec.access`.
+    // The list may be older than a change of `spec.access`, so the watch overrides it.
     for pod in without_access {
         match pod.remedy.clone().filter(|_| pod.is_overdue) {
             Some(remedy) => pods.insert(pod.name.clone(), remedy),

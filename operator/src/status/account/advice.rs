@@ -14,11 +14,11 @@ use crate::{
 /// The kind of the next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Advice {
-    /// The change is to blame, and the pods are rid of it or cannot be.
+    /// The change is to blame, and it is already rolled back or cannot be.
     Correct,
-    /// It is to blame, and the pods have it.
+    /// The change is to blame, and the pods have it.
     Undo,
-    /// Only a person can tell whether it is the cause.
+    /// Only a person can tell whether the change is the cause.
     DecideOnUndo,
     /// Nothing has tried the release, which may be to blame.
     SuspectRelease,
@@ -26,17 +26,17 @@ pub(super) enum Advice {
     MindQuorum,
     /// Pods could not start on the change, and have older files.
     CorrectOrRetry,
-    /// The pods without it fail too.
+    /// The pods without the change fail too.
     FindOutage,
-    /// Its rollout has timed out.
+    /// The rollout of the change has timed out.
     FindDelay,
-    /// A person has aborted it.
+    /// A person has aborted the change.
     FinishUndo,
-    /// A person has undone it with a pin.
+    /// A person has undone the change with a pin.
     CorrectAndUnpin,
-    /// It was written after a pin.
+    /// The change was written after a pin.
     Unpin,
-    /// `spec.suspend` holds it.
+    /// `spec.suspend` holds the change.
     Unsuspend,
     /// A pin or `spec.suspend` holds a config that has no files.
     Start,
@@ -78,15 +78,15 @@ pub(super) enum Advice {
     AllowCopies,
     /// The workload need not wait for its first copies.
     BeginNow,
-    /// Only the user restarts pods on sources that have no way back.
+    /// The sources cannot be rolled back, so only the user restarts pods on them.
     CheckAndRestart,
     /// Pods cannot read the config.
     GrantAccess,
     /// A reload hook fails, whatever the files are.
     MendHook,
-    /// Containers have yet to read files on which another has started.
+    /// Containers have yet to read files on which another container has started.
     Restart,
-    /// The same, but no container has started on them.
+    /// Containers have yet to read files on which no container has started.
     RestartOne,
     /// A new pod cannot get its image.
     CheckImage,
@@ -94,7 +94,7 @@ pub(super) enum Advice {
     AskGates,
     /// This pod may hang on the change, or only be slow.
     JudgeSlowStart(String),
-    /// The same for a pod whose change has been corrected or rolled back.
+    /// This pod may hang or only be slow, and its change has been corrected or rolled back.
     EndSlowStart(String),
     /// The sidecar of this pod does not take the files.
     ReadSidecarLog(String),
@@ -148,7 +148,7 @@ impl Advice {
         }
     }
 
-    /// The same for a change that was rolled back.
+    /// The advice for a change that was rolled back.
     pub fn after(head: &Head, rollback: &RolledBack) -> Self {
         let state = &head.rollout_state;
         match state.rejected(&rollback.hash) {
@@ -320,7 +320,7 @@ pub(super) fn after_rollback(
     next
 }
 
-/// The commands that have an effect, out of all commands with that answer.
+/// The commands that have an effect. `all` pairs each command with whether it has an effect.
 pub(super) fn fitting(all: &[(WorkloadAction, bool)]) -> Vec<WorkloadAction> {
     let fitting = all.iter().filter(|(_, fits)| *fits);
     fitting.map(|(action, _)| *action).collect()

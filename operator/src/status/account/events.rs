@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// The event for a state that the status does not show yet. A warning is about the config, and is
-/// copied to the workload. A take-back has its event from the rollback itself.
+/// copied to the workload. A rollback gets no event here, because it has an event of its own.
 #[must_use]
 pub fn state_event(
     (config, workload): (&DistributedConfig, Option<ObjectReference>),
@@ -48,14 +48,15 @@ pub fn state_event(
             return None;
         }
         _ if conditions.ready != Some(true) => conditions.reason,
-        // The config is ready, so `PodsHealthy` has the event, or a person has asked for this.
+        // The config is ready, so either `PodsHealthy` has the event, or a person has asked for
+        // this state.
         _ => return None,
     };
     let draft = Draft::warning(0, reason.as_str(), message).of_step(&step);
     Some(draft.build(config, now))
 }
 
-/// The warning that a pin keeps a later change away. The conditions do not show that.
+/// The warning that a pin keeps a later change from the pods. The conditions do not show that.
 #[must_use]
 pub fn pin_warning(config: &DistributedConfig, told: &Told, now: Timestamp) -> Option<Event> {
     let shown = shown_account(config);
@@ -75,8 +76,9 @@ pub fn occasion(account: &Account) -> String {
     format!("{} {made_at:?} {version:?}", account.state)
 }
 
-/// Says that a change was rolled back, also before its account or when that is about a later one.
-/// The second text stands for the first in a chat, if that may quote a check or a hook.
+/// Says that a change was rolled back, even if the status does not show that change yet or is about
+/// a later change. If the first text may quote a check or a hook, a chat gets the second text
+/// instead.
 #[must_use]
 pub fn taken_back(
     config: &DistributedConfig,
@@ -85,7 +87,8 @@ pub fn taken_back(
 ) -> (String, Option<String>) {
     let is_config = config.spec.workload.is_none();
     let mut changes = account.into_iter().flat_map(Account::changes);
-    // The restart of a workload has the revision of the change before it, and no sources.
+    // A restart of a workload has the same revision as the change before it, and must not be named
+    // in place of that change. A restart has no sources, which tells the two apart.
     let change = changes.find(|change| {
         revision_of(change) == Some(rollback.revision) && (is_config || !change.sources.is_empty())
     });
@@ -96,7 +99,8 @@ pub fn taken_back(
     };
     let outcome = |cause| format!("{subject} {}: {cause}", was_taken_back(config, rollback));
     let plain = rollbacks::without_output(config, rollbacks::cause(head, rollback));
-    // The next step for a workload depends on its release, which only its account knows.
+    // The next step for a workload depends on its release, which only its status knows. So only a
+    // config gets a next step here.
     let next = is_config.then(|| after_rollback(config, change, (head, rollback)));
     let message = with_next_step(outcome(rollbacks::explain(head, rollback)), next.as_deref());
     (message, plain.map(outcome))

@@ -53,7 +53,8 @@ pub(super) fn revision_of(change: &WorkloadChange) -> Option<i64> {
     change.to.as_ref()?.revision
 }
 
-/// Gives a change another outcome, and keeps the one before unless that was only a step.
+/// Gives a change another outcome. The previous outcome is kept if it was a failure, a pass or a
+/// promotion.
 pub(super) fn conclude(change: &mut WorkloadChange, outcome: Outcome, cause: Option<&str>) {
     let before = std::mem::replace(&mut change.outcome, outcome);
     if before.is_failure() || matches!(before, Outcome::Passed | Outcome::Promoted) {
@@ -67,7 +68,8 @@ pub(super) fn conclude(change: &mut WorkloadChange, outcome: Outcome, cause: Opt
     }
 }
 
-/// Records the rollback of a change. The history outlasts the next try, so it names none.
+/// Records the rollback of a change. The list of changes outlasts the next try, and a mention of
+/// that try would become outdated. So the cause leaves the next try out.
 pub(super) fn roll_back(change: &mut WorkloadChange, rollback: &RolledBack) {
     let cause = before_next_try(&rollback.reason).unwrap_or(&rollback.reason);
     conclude(change, Outcome::TakenBack, Some(cause));

@@ -7,7 +7,7 @@
 //!    and `advice` words its next step.
 //!
 //! Guarantees that no text has the value of a variable, an argument or a key, or any output of a
-//! container. No decision reads an account.
+//! container. No decision reads this status.
 
 mod advice;
 pub mod config;
@@ -43,10 +43,10 @@ use crate::{Reason, decide::facts::RolloutInputs};
 /// The limit for a cause or a note, in bytes.
 const MAX_TEXT_BYTES: usize = 600;
 
-/// An account, and the conditions that say the same in two sentences.
+/// A status, and the conditions that say the same in two sentences.
 #[derive(Clone, Debug)]
 pub struct Told {
-    /// The account.
+    /// The status.
     pub account: Account,
     /// The conditions. Their message has the outcome with its cause, and then the next step.
     pub conditions: ConditionSet,
@@ -54,7 +54,7 @@ pub struct Told {
     pub without_output: Option<String>,
 }
 
-/// Derives from a state what the accounts of all configs and workloads say alike.
+/// Derives from a state the parts of the status that all configs and workloads have in common.
 struct Builder<'a> {
     config: &'a DistributedConfig,
     conditions: &'a ConditionSet,
@@ -70,7 +70,7 @@ impl Builder<'_> {
         self.config.spec.workload.is_none()
     }
 
-    /// The account of the state alone. A state begins anew with each change.
+    /// The status with only the state filled in. The time of a state begins anew with each change.
     fn begin(&self, change: Option<&WorkloadChange>) -> Account {
         let Reading { state, cause, .. } = self.reading;
         let same = self.previous.filter(|known| {
@@ -96,10 +96,11 @@ impl Builder<'_> {
         (is_shown && is_ahead).then(|| Time(whole_seconds(due)))
     }
 
-    /// Adds the summary and the conditions to an account that has all its details.
+    /// Adds the summary and the conditions to a status that has all its details.
     fn finish(&self, mut account: Account) -> Told {
         let (summary, outcome) = self.words(&account);
-        // The list of a config's problems is longer than the cause of an account may be.
+        // A config's list of problems may be longer than the cause in the status may be. So the
+        // message of the conditions takes the cause from the reading, with a higher limit.
         let cause = match &self.reading.cause {
             Some(cause) if self.is_config() => Some(truncated(cause, MAX_MESSAGE_BYTES * 3 / 4)),
             _ => account.cause.clone(),
@@ -178,7 +179,8 @@ impl Builder<'_> {
     }
 }
 
-/// For a config, the number of the revision tells the tries of one change apart.
+/// Says that a change was rolled back. For a config, the number of the revision tells the tries of
+/// one change apart.
 fn was_taken_back(config: &DistributedConfig, rollback: &RolledBack) -> String {
     match config.spec.workload {
         Some(_) => "was rolled back".to_owned(),
@@ -189,14 +191,16 @@ fn was_taken_back(config: &DistributedConfig, rollback: &RolledBack) -> String {
 /// What the sources of a pinned config have.
 struct PinnedSources<'a> {
     digest: &'a str,
-    /// Whether they had it before the pin. This counts only when the pin is first seen.
+    /// Whether the sources had this content before the pin. This counts only when the pin is first
+    /// seen.
     predate_pin: bool,
     are_published: bool,
 }
 
 impl PinnedSources<'_> {
-    /// Whoever sets a pin means to keep the sources of that time away. Whoever writes later may not
-    /// know of it.
+    /// What the pin keeps from the pods. Whoever sets a pin means to keep the sources of that time
+    /// away, but whoever writes later may not know of the pin. So only a later change counts as
+    /// held.
     fn effect(
         &self,
         config: &DistributedConfig,
@@ -223,8 +227,8 @@ fn short_digest(text: &str) -> String {
     hex(&Sha256::digest(text)[..8])
 }
 
-/// The account of a config or a workload that the operator does not judge now. It keeps the
-/// history.
+/// The status of a config or a workload that the operator does not judge now. The list of changes
+/// is kept.
 #[must_use]
 pub fn without_verdict(
     (config, previous): (&DistributedConfig, Option<&Account>),
@@ -238,7 +242,8 @@ pub fn without_verdict(
     };
     let cause = truncated(&conditions.message, MAX_TEXT_BYTES);
     let reading = Reading::new(state, About::Pods, &cause, advice);
-    // A run that fails at its end has left an account in between, which nobody has seen.
+    // A run that fails at its end leaves a status in memory that was never written. So the shown
+    // status is preferred if it has the same state, and the state keeps its time.
     let shown = shown_account(config);
     let builder = Builder {
         config,
@@ -263,7 +268,8 @@ pub fn without_verdict(
     builder.finish(account)
 }
 
-/// Whether a change takes the pods back from a failed one. A held change has reached none of them.
+/// Whether a change returns the pods from a failed change to the earlier version. A held change has
+/// reached no pod, so its revert is not such a return.
 fn is_return(change: &WorkloadChange, history: &[WorkloadChange]) -> bool {
     let before = history.get(1).map(|before| before.outcome);
     change.outcome == ChangeOutcome::Reverted && before != Some(ChangeOutcome::Held)

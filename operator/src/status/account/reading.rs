@@ -76,7 +76,8 @@ impl Reading {
         self
     }
 
-    /// Marks the cause as one that may quote a program, if there is a clause to stand for it.
+    /// Marks the cause as possibly quoting a program, if `without_output` has a clause to use
+    /// instead.
     pub fn quoting(mut self, without_output: Option<String>) -> Self {
         self.without_output = without_output;
         self

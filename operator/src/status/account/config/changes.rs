@@ -1,8 +1,8 @@
 //! Continues the list of a config's changes.
 //!
 //! A *change* is one state of the layers and sources, compared with what the pods had when it was
-//! written. The newest is listed first, and is what the sources have now. Guarantees that each is
-//! listed once, however often it is tried.
+//! written. The newest change is listed first, and is what the sources have now. Guarantees that
+//! each change is listed once, however often it is tried.
 
 use quorate_crds::{
     Account, ChangeOutcome as Outcome, PinEffect, RolledBack, WorkloadChange,
@@ -43,7 +43,8 @@ impl<'a> Changes<'a> {
     pub fn has_written(&self) -> bool {
         let written = self.facts.written;
         let last = self.all.first().and_then(|last| last.to.as_ref());
-        // An edit that is stuck stays the same change while independent values pass it.
+        // Independent values change the inputs while an edit is stuck. The edit must not be listed
+        // again for each value, so it is also recognized by its own digest.
         let stuck = self.facts.independence().filter(|found| found.lacks_edit);
         let stuck = stuck.and_then(|found| found.edit.as_deref());
         last.is_some_and(|last| {
@@ -60,8 +61,9 @@ impl<'a> Changes<'a> {
         self.has_written() || self.facts.written.is_unknown()
     }
 
-    /// The revision that the pods had before a change that is not listed yet. A config that an
-    /// earlier operator has left at rest has none, so an upgrade compares nothing for it.
+    /// The revision that the pods had before a change that is not listed yet. There is no such
+    /// revision for a config that an earlier operator has left at rest, so an upgrade of the
+    /// operator compares nothing for that config.
     pub fn base_of_new_change(&self) -> Option<i64> {
         let facts = self.facts;
         let head = facts.head().filter(|_| !self.is_complete())?;
@@ -81,8 +83,9 @@ impl<'a> Changes<'a> {
             .then(|| self.base_of_unproven_change().unwrap_or(*before))
     }
 
-    /// A change on top of one that has failed or is baking includes that one. Otherwise a rotated
-    /// password would get the blame for the edit before it.
+    /// The base of a change that follows a failed or baking change. If only the newest difference
+    /// were shown, a rotated password would get the blame for the edit before it. So the new change
+    /// is compared with the base of that edit, and includes the edit.
     fn base_of_unproven_change(&self) -> Option<i64> {
         let (facts, last) = (self.facts, self.all.first()?);
         let is_unproven = last.outcome == Outcome::Failed
@@ -110,7 +113,8 @@ impl<'a> Changes<'a> {
                 }),
                 ..edit::describe(facts, changed, lacking)
             },
-            // The sources have returned to what the pods have, which makes no revision.
+            // The sources have returned to what the pods have. That makes no revision, but it is
+            // listed as a change.
             (None, Some(last)) if !self.is_complete() && facts.is_published() => WorkloadChange {
                 sources: last.sources.clone(),
                 outcome: if last.outcome.is_failure() {
@@ -202,7 +206,7 @@ impl<'a> Changes<'a> {
                 }
                 _ => change.outcome,
             };
-            // The cause of a failure stands when a pin follows it.
+            // A pin that follows a failure changes the outcome, but must not replace the cause.
             let is_explained = change.cause.is_some()
                 && (outcome == change.outcome || change.outcome == Outcome::Failed);
             let cause = own.and_then(|own| own.cause.as_deref());
@@ -266,8 +270,9 @@ fn take_back(change: &mut WorkloadChange, rollback: &RolledBack, inputs: &Rollou
     roll_back(change, rollback);
 }
 
-/// Notes a new rollback in the last account. By the end of the run, the pods may have other
-/// reports, and the next change may have replaced the head's record of it.
+/// Notes a new rollback in the last status at once. By the end of the run, the pods may have other
+/// reports, and the next change may have replaced the record of the rollback in the published
+/// Secret.
 #[must_use]
 pub fn with_rollback(
     account: &Account,

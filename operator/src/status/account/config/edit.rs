@@ -21,15 +21,16 @@ use crate::{
 /// The limit for the name of a key, in bytes.
 const MAX_KEY_BYTES: usize = 120;
 
-/// `lacking` is the change before, if the compared revision does not have it, so that it may be a
-/// part of this one.
+/// Describes a new change. `lacking` is the previous change if the compared revision does not have
+/// it, so that it may be a part of the new change.
 pub(super) fn describe(
     facts: &Facts<'_>,
     mut changed: ChangedKeys,
     lacking: Option<&WorkloadChange>,
 ) -> WorkloadChange {
     if let Some(cluster) = &facts.findings.decided_by {
-        // This cluster's objects have nothing to do with it, and the other's are not known.
+        // The files come from another cluster, whose objects are not known here. This cluster's
+        // objects have not caused the change, so only the other cluster is named.
         let source = ChangedSource {
             name: format!("cluster/{cluster}"),
             layer: None,
@@ -46,7 +47,8 @@ pub(super) fn describe(
         let mut earlier = lacking.into_iter().flat_map(|change| &change.sources);
         earlier.any(|earlier| earlier.keys.is_empty() && earlier.name == name(source, &key))
     };
-    // Keys do not show the values of a Secret, a template, or a document that does not parse.
+    // The changed keys do not show a change in the values of a Secret, in a template, or in a
+    // document that does not parse. So such a source is named if it was rewritten.
     let has_keys = changed.values().any(|keys| !keys.is_empty());
     for (source, _) in all_sources(facts) {
         let is_secret = source.kind == SourceKind::Secret;
@@ -61,7 +63,8 @@ pub(super) fn describe(
         .keys()
         .filter_map(|(source, _)| Some((source, last_write(facts, source)?)));
     let write = writes.max_by_key(|(source, write)| (rewritten.contains(source), write.at));
-    // A write that only removes keys leaves no entry in managedFields.
+    // A write that only removes keys leaves no entry in managedFields, so the last entry may belong
+    // to an earlier change. An entry that is older than the previous change is ignored.
     let earlier = facts.previous.map(|account| {
         let last = account.changes().first();
         last.map_or(account.since.0, |last| last.time.0)
@@ -93,7 +96,7 @@ fn all_sources(facts: &Facts<'_>) -> impl Iterator<Item = (SourceRef, String)> {
     named.chain([(config_ref(&Key::of(facts.config)), String::new())])
 }
 
-/// Those of them that were written since the last status.
+/// The objects of `all_sources` that were written since the last status.
 fn rewritten(facts: &Facts<'_>) -> BTreeSet<SourceRef> {
     let Some(status) = &facts.config.status else {
         return BTreeSet::new();
@@ -104,7 +107,8 @@ fn rewritten(facts: &Facts<'_>) -> BTreeSet<SourceRef> {
         if *source == own {
             return status.observed_generation != facts.config.metadata.generation;
         }
-        // The status of an operator without accounts names what has waited since before it.
+        // An older operator wrote no `status.account`, and a source may have waited since before
+        // its last status. So the sources that such a status lists as waiting count too.
         status.observed_sources.get(name) != versions.get(name)
             || status.account.is_none() && status.waiting_sources.contains(name)
     };
@@ -116,7 +120,8 @@ fn rewritten(facts: &Facts<'_>) -> BTreeSet<SourceRef> {
 
 fn last_write(facts: &Facts<'_>, source: &SourceRef) -> Option<LastWrite> {
     let sources = &facts.written.sources;
-    // The author of another config's spec need not be that of its published file.
+    // The last author of another config's spec need not be the author of its published file. So the
+    // last write of a spec is used only if no published file is read from that config.
     if source.kind != SourceKind::DistributedConfig || sources.publications.contains_key(source) {
         return sources.last_write(source);
     }

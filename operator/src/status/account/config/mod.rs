@@ -1,6 +1,7 @@
-//! Finds the state of a sidecar's config, and what its account says beside that.
+//! Finds the state of a sidecar's config, and the other details of its status.
 //!
-//! 1. `changes` continues the list of changes, and `edit` names the keys and layers of a new one.
+//! 1. `changes` continues the list of changes, and `edit` names the keys and layers of a new
+//!    change.
 //! 2. `state` reads the decision of a run, and `readers` describes the pods.
 //! 3. `uses`, `users` and `secrets` tell of other configs, and of Secrets that wait.
 
@@ -63,7 +64,8 @@ impl Written {
         (self.content.as_ref()).is_ok_and(|content| content.is_known_as(hash, inputs))
     }
 
-    /// A pinned config goes on without the decision of its other clusters.
+    /// Whether the content is not known. That happens to a pinned config, which goes on without the
+    /// decision of its other clusters.
     fn is_unknown(&self) -> bool {
         self.content
             .as_ref()
@@ -83,7 +85,7 @@ pub struct Facts<'a> {
     pub progress: Option<&'a Progress>,
     /// What was found of the sources.
     pub findings: &'a Findings,
-    /// What they have.
+    /// What the layers and sources have now.
     pub written: &'a Written,
     /// The revisions.
     pub snapshot: &'a HeadSnapshot,
@@ -91,11 +93,11 @@ pub struct Facts<'a> {
     pub inputs: &'a RolloutInputs,
     /// Outputs and restarts.
     pub delivery: &'a DeliveryInputs,
-    /// The account of the run before.
+    /// The status of the previous run.
     pub previous: Option<&'a Account>,
-    /// The configs that use this one.
+    /// The dependent configs.
     pub users: &'a Family,
-    /// Whether one of them waits for its trials.
+    /// Whether a dependent config waits for the trials of this config.
     pub is_awaited: bool,
 }
 
@@ -106,7 +108,7 @@ impl Facts<'_> {
         Changes::continued(self).base_of_new_change()
     }
 
-    /// Builds the account. `changed` is the result of that comparison, as far as it is known.
+    /// Builds the status. `changed` is the result of that comparison, as far as it is known.
     #[must_use]
     pub fn tell(&self, changed: ChangedKeys) -> Told {
         let mut changes = Changes::continued(self);
@@ -147,7 +149,8 @@ impl Facts<'_> {
             pods: readers.groups(&reading),
             notes: self.notes(&reading, &readers, &history),
             actions: actions(self, &reading),
-            // Most configs are at rest, and the operator holds the status of each.
+            // The operator keeps the status of every config in memory, and most configs are at
+            // rest. So a list that would only repeat the current change is left empty.
             history: if history == change.as_slice() {
                 Vec::new()
             } else {
@@ -191,7 +194,7 @@ impl Facts<'_> {
         (self.head()).is_some_and(|head| self.written.is(&head.hash, head.inputs.as_ref()))
     }
 
-    /// The revision in which pods have had what was written, before it was taken back.
+    /// The revision in which pods have had what was written, before it was rolled back.
     fn withdrawn_revision(&self) -> Option<i64> {
         let written = self.written;
         let rejected =
@@ -224,7 +227,8 @@ impl Facts<'_> {
     }
 
     fn progress(&self) -> Option<String> {
-        // The run that publishes has the progress of the candidate.
+        // The run that publishes a candidate still has the candidate's progress, which is outdated
+        // by then. So progress is shown only by a run that changes nothing.
         let progress = self
             .progress
             .filter(|_| matches!(self.outcome, ApplyOutcome::NoOp(_)));

@@ -47,7 +47,7 @@ pub(super) fn serving(facts: &Facts<'_>, sidecars: usize) -> Option<String> {
     (sidecars == 0).then(|| format!("{workload}: {}", account.serving))
 }
 
-/// Whether a workload has tried the published outputs, and none has stopped them.
+/// Whether a workload has tried the published outputs, and no workload has stopped them.
 pub(super) fn have_passed(facts: &Facts<'_>) -> bool {
     verdict(facts).is_some_and(|verdict| verdict.standing == Standing::Passed)
 }

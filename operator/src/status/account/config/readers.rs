@@ -68,8 +68,8 @@ impl<'a> Readers<'a> {
         Some(&self.facts.head()?.hash)
     }
 
-    /// The pods that do not run the published files. One that has yet to start is not behind, nor
-    /// is one that keeps its files until a release replaces it.
+    /// The pods that do not run the published files. A pod that has yet to start is not behind, nor
+    /// is a pod that keeps its files until a release replaces it.
     fn behind(&self) -> impl Iterator<Item = &Reader<'a>> {
         let is_excused = |pod: &Pod| {
             let is_held =
@@ -110,7 +110,8 @@ impl<'a> Readers<'a> {
         })
     }
 
-    /// The pod to look at first. The same one is named while others crash in turn.
+    /// The pod to look at first. Pods are ordered by name, so that the status keeps naming the same
+    /// pod while several pods crash in turn.
     pub fn most_troubled(&self) -> Option<&Pod> {
         let pods = self
             .all
@@ -170,7 +171,8 @@ impl<'a> Readers<'a> {
                 describe(reader.pod) + &answer.unwrap_or_default(),
             )
         }));
-        // Otherwise each replaced pod would cost a write of the status.
+        // With the names of pods in the status, each replaced pod would cost a write of the status.
+        // So the names are left out when all pods are ready and alike.
         if let [only] = groups.as_mut_slice()
             && only.ready
         {

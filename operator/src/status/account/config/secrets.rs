@@ -6,7 +6,8 @@ use quorate_resolve::{SourceKind, inputs::Input};
 use super::{Facts, Reading};
 use crate::decide::facts::words::name_list;
 
-/// The note about them, with the field that would let them pass. `last` is what the sources have.
+/// The note about those Secrets, with the field that would let them pass. `last` is the change that
+/// the sources have.
 pub(super) fn waiting(
     facts: &Facts<'_>,
     reading: &Reading,

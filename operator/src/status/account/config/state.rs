@@ -28,15 +28,17 @@ pub(super) fn read(
         troubles,
     };
     let failing = |about, advice| Reading::new(State::Failing, about, cause, advice);
-    // The progress of a vote quotes the pods that reject, and that of a canary step those that fail
-    // to reload. A trial that is held waits for neither.
+    // The progress of a vote quotes the pods that reject, and the progress of a canary step quotes
+    // the pods that fail to reload. A chat must not get such output, so it gets a plain clause. The
+    // progress of a trial that is held quotes neither.
     let is_held = facts.progress.is_some_and(|progress| progress.is_held);
     let tried = |state, cause: &str, advice: Option<Advice>| {
         let plain = (!is_held).then(|| "its rollout has not ended".to_owned());
         Reading::new(state, About::Tried, cause, advice).quoting(plain)
     };
     match conditions.reason {
-        // The next step depends on the sources of the change, which the history knows.
+        // The next step depends on the sources of the change. Only the list of changes knows those
+        // sources, so the advice is added later.
         Reason::RolledBack => pods.after_rollback(State::TakenBack, None),
         Reason::RestartFailed => pods.after_rollback(State::Failing, Some(Advice::DeleteLeftovers)),
         Reason::Rejected => failing(About::Current, Advice::Correct).quoting(Some(
@@ -64,7 +66,9 @@ pub(super) fn read(
                 && facts
                     .progress
                     .is_some_and(|of| of.total == 0 && !of.awaits_release);
-            // A canary that fails may stop reporting, and nobody should skip its trial.
+            // A canary pod that fails may stop reporting, and the step then seems to lack pods.
+            // Nobody should skip that trial, so if pods have trouble, the advice is to inspect
+            // them.
             let advice = if is_held || lacks_pods && troubles.count() > 0 {
                 Some(pods.inspection())
             } else {
@@ -79,7 +83,8 @@ pub(super) fn read(
                 _ => pods.still_down().unwrap_or_else(|| pods.delivery()),
             }
         }
-        // A correction that is held must not hide the change that has broken the pods.
+        // A correction may be held while the pods fail with the change before it. The held
+        // correction must not hide that failure, so the failure comes first.
         _ => match pods.unwell().filter(|_| pods.fail_with_change()) {
             Some(unwell) => unwell.and(cause.clone()),
             None => undelivered(facts),
@@ -87,10 +92,10 @@ pub(super) fn read(
     }
 }
 
-/// What was written cannot become the files of any pod.
+/// The state when what was written cannot become the files of any pod.
 fn undelivered(facts: &Facts<'_>) -> Reading {
     let (conditions, findings) = (facts.conditions, facts.findings);
-    // The next step has the advice of the problems.
+    // The next step gives the advice for the problems, so the cause leaves that advice out.
     let problems = conditions.problems.as_ref().map(Problems::without_advice);
     let cause = problems.map_or_else(|| conditions.message.clone(), |all| all.to_string());
     let passes_by_itself = findings.awaits_other_config || findings.recheck_after.is_some();
@@ -108,7 +113,7 @@ fn undelivered(facts: &Facts<'_>) -> Reading {
     Reading::new(State::Held, About::Lacking, &cause, advice)
 }
 
-/// A person keeps what was written from the pods.
+/// The state when a person keeps what was written from the pods, by a pin or `spec.suspend`.
 fn withheld(facts: &Facts<'_>, pin: Option<&PinEffect>) -> Option<Reading> {
     if facts.is_published() || facts.written.is_unknown() {
         return None;
@@ -181,7 +186,8 @@ impl Pods<'_> {
         Some(reading.quoting(self.troubles.without_output.clone()))
     }
 
-    /// New pods get time to start, but a failure does not end before one of them is ready.
+    /// New pods get time to start, so replacing the failed pods would seem to end a failure. The
+    /// state therefore stays `Failing` until a pod is ready.
     fn still_down(&self) -> Option<Reading> {
         let has_failed = self.facts.previous?.state == State::Failing;
         let cause = "no pod has become ready since the last failure";
@@ -197,7 +203,8 @@ impl Pods<'_> {
     /// How far the published files have come, by sidecars, outputs and restarts.
     fn delivery(&self) -> Reading {
         let facts = self.facts;
-        // Released plugins wait without end for RollingOut, and for Waiting while no pod is ready.
+        // Released versions of the plugin wait forever on `RollingOut`, and on `Waiting` while no
+        // pod is ready. So neither is reported in those cases.
         let on_its_way = if self.has_no_ready_pod() {
             State::Trying
         } else {

@@ -1,7 +1,7 @@
-//! Counts what the users of a config have made of its published revision.
+//! Counts what the dependent configs of a config have made of its published revision.
 //!
-//! Guarantees that only their names and states are shown, and that a user counts as updated only by
-//! a status that has seen this revision.
+//! Guarantees that only their names and states are shown, and that a dependent config counts as
+//! updated only if its status has seen this revision.
 
 use std::collections::BTreeMap;
 
@@ -19,10 +19,10 @@ use crate::{
     store::key_of,
 };
 
-/// The most users that are named for each state.
+/// The most dependent configs that are named for each state.
 const MAX_NAMES: usize = 8;
 
-/// The states in the order of the message, with its words for one user and for several.
+/// The states in the order of the message, with the words for one dependent config and for several.
 const WORDS: [(UserState, &str, &str); 4] = [
     (
         UserState::Rejected,
@@ -82,7 +82,8 @@ pub(super) fn count(facts: &Facts<'_>) -> Option<ConfigUsers> {
     })
 }
 
-/// Each round settles one more hop of a chain. The users of a cycle stay waiting.
+/// The state of each dependent config. Each round settles one more hop of a chain, and the configs
+/// of a cycle stay waiting.
 fn states<'a>(facts: &Facts<'a>) -> BTreeMap<&'a Key, UserState> {
     let own = Key::of(facts.config);
     let mut states: BTreeMap<_, _> = facts
@@ -108,7 +109,8 @@ fn states<'a>(facts: &Facts<'a>) -> BTreeMap<&'a Key, UserState> {
                 UserState::Unreached => before,
                 UserState::Updated => reported(user, layer, revision).unwrap_or(UserState::Waiting),
                 UserState::Rejected if reported(user, layer, revision) == Some(before) => before,
-                // The user gets the change through another stage, and that layer speaks for it.
+                // The dependent config gets the change through another stage, so the layer for that
+                // stage decides its state.
                 UserState::Rejected | UserState::Waiting if is_bypassed(user, layer) => {
                     return None;
                 }
@@ -150,8 +152,8 @@ fn reported(user: &DistributedConfig, layer: &Layer, revision: Option<i64>) -> O
     )
 }
 
-/// Says so if waiting users get no trial, or if it goes on beyond a bake time. Nobody is invited
-/// to skip a trial in which pods fail.
+/// Says so if dependent configs wait for a trial that does not exist, or for a trial that goes on
+/// beyond a bake time. While pods fail, the note does not suggest skipping the trial.
 pub(super) fn trial(facts: &Facts<'_>, is_failing: bool) -> Option<String> {
     let head = facts.head().filter(|_| facts.is_awaited)?;
     if !passed::has_trial(&rollout_of(&facts.config.spec)) {

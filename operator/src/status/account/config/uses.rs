@@ -1,4 +1,5 @@
-//! Says what a config has made of the files that it reads from others, whose accounts count that.
+//! Says what a config has made of the files that it reads from other configs. The status of each of
+//! those configs counts the result.
 
 use quorate_crds::{Layer, UsedFile, UserState, WorkloadState as State};
 use quorate_resolve::shared::SharedRef;
@@ -42,7 +43,7 @@ fn is_behind(facts: &Facts<'_>, reference: &SharedRef) -> bool {
         })
 }
 
-/// The note about such files.
+/// The note about files that are still on trial in another config.
 pub(super) fn awaited(facts: &Facts<'_>) -> Option<String> {
     let behind = references(facts).filter(|(layer, reference)| {
         is_behind(facts, reference) && !facts.findings.bypassed.contains(&layer.name)
@@ -113,7 +114,8 @@ pub(super) fn files(facts: &Facts<'_>, reading: &Reading, readers: &Readers<'_>)
     references(facts).filter_map(describe).collect()
 }
 
-/// The last file of a layer that the pods have worked with, unless they have gone back since.
+/// The last file of a layer that the pods have worked with, unless they were rolled back to an
+/// earlier revision since.
 fn last_working<'a>(facts: &Facts<'a>, layer: &Layer) -> Option<&'a UsedFile> {
     let last = facts
         .previous?

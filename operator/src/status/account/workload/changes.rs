@@ -1,8 +1,8 @@
 //! Continues the list of a workload's changes.
 //!
 //! A *change* is what somebody has done to the pod template, to the sources, or to both within the
-//! settle time. Guarantees that each is listed once, however often it is tried, and that a later
-//! outcome leaves the earlier ones in the list.
+//! settle time. Guarantees that each change is listed once, however often it is tried, and that a
+//! later outcome leaves the earlier outcomes in the list.
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -40,7 +40,7 @@ pub(super) struct Changes<'a> {
 }
 
 impl<'a> Changes<'a> {
-    /// The earlier changes, without one that a newer edit joins.
+    /// The earlier changes. If a newer edit joins the last change, that change is left out.
     pub fn continued(facts: &'a Facts<'a>) -> Self {
         let changes = facts.previous.map(|known| known.history.clone());
         let mut history = Self {
@@ -48,7 +48,8 @@ impl<'a> Changes<'a> {
             changes: changes.unwrap_or_default(),
         };
         let state = &facts.head.rollout_state;
-        // The next change may have ended a rollback before any account showed it.
+        // The next change may have ended a rollback before any status showed it. So all remembered
+        // rollbacks are applied to the list.
         let earlier = state
             .health
             .rejected
@@ -75,7 +76,8 @@ impl<'a> Changes<'a> {
         self.changes
     }
 
-    /// A tool writes the objects of one release one after the other.
+    /// Whether a newer edit joins this change. A deploy tool writes the objects of one release one
+    /// after the other, and they should be listed as one change.
     fn is_joined(&self, last: &WorkloadChange) -> bool {
         let settle_time = settle_time(&self.facts.config.spec).seconds();
         let is_recent = self.facts.inputs.seconds_since(last.time.0) <= settle_time;
@@ -117,7 +119,8 @@ impl<'a> Changes<'a> {
         self.changes.get(self.position_of_current()?)
     }
 
-    /// A restart has the revision of the change before it, so sources decide.
+    /// The position of the change that was rolled back. A restart has the same revision as the
+    /// change before it, so a change with sources is preferred.
     fn of_rollback(&self, rollback: &RolledBack) -> Option<usize> {
         let all = self.changes.iter().enumerate();
         let own = all.filter(|(_, change)| revision_of(change) == Some(rollback.revision));
@@ -149,8 +152,9 @@ impl<'a> Changes<'a> {
         proofs::of_content(head, &head.hash, code).is_some() || self.facts.inputs.is_held
     }
 
-    /// What a new change is compared with: what has worked last, since a failed change in between
-    /// is still a part of it. A return is compared with what it goes back from.
+    /// The version that a new change is compared with. This is the version that has worked last,
+    /// because a failed change in between is still a part of the new change. A return is compared
+    /// with the version that it leaves.
     fn base(&self) -> Option<WorkloadVersion> {
         let Facts {
             head,
@@ -211,8 +215,8 @@ impl<'a> Changes<'a> {
     }
 
     fn new_change(&self, sources: Vec<ChangedSource>, outcome: Outcome) -> WorkloadChange {
-        // A write that only removes keys leaves no entry in managedFields, so the last entry may be
-        // that of a change which is listed already.
+        // A write that only removes keys leaves no entry in managedFields, so the last entry may
+        // belong to a change that is listed already. Such an entry gives neither time nor tool.
         let is_new = |write: &&LastWrite| {
             let mut listed = self.changes.iter().filter(|change| {
                 change.outcome == Outcome::First
@@ -248,7 +252,8 @@ impl<'a> Changes<'a> {
         }
         let Some(from) = self.base() else {
             let mut first = self.new_change(Vec::new(), Outcome::First);
-            // An earlier operator may have delivered changes of which there is no record.
+            // An earlier operator may have delivered changes of which there is no record. So the
+            // first change gets the config's creation time only if the config is new.
             let config = self.facts.config;
             let is_new = (config.status.as_ref()).is_none_or(|status| status.revision.is_none());
             first.time = (config.creation_timestamp().filter(|_| is_new)).unwrap_or(first.time);
@@ -292,7 +297,8 @@ impl<'a> Changes<'a> {
             .filter(|lacking| lacking.hold.is_none());
         let mut sources =
             changed.unwrap_or_else(|| published.map(LackingSource::as_changed).collect());
-        // Content that Quorate has restored differs from what was taken back, and nobody wrote it.
+        // Content that Quorate has restored differs from the content that was rolled back. Nobody
+        // wrote that difference, so it is not listed as a change of sources.
         let is_restored_only = head.restored.is_some()
             && (head.rollout_state.rolled_back.is_some() || self.facts.config.spec.pin.is_some());
         sources.retain(|source| {
@@ -317,7 +323,8 @@ impl<'a> Changes<'a> {
         if from.template != to.template {
             let mut versions = workload.versions.iter();
             let earlier = versions.find(|version| version.template.digest() == from.template);
-            // A checksum or a generated name only brings the sources.
+            // A template that differs only in a checksum or a generated name just brings the new
+            // sources, so no fields are listed for it.
             let only_brings_sources = !new.sources.is_empty()
                 && earlier.is_some_and(|version| version.template.code == workload.template.code);
             let fields = earlier
@@ -332,7 +339,8 @@ impl<'a> Changes<'a> {
             .is_none_or(|last| last.template != to.template)
             && from.template != to.template
         {
-            // A write that only removes fields leaves no entry in managedFields.
+            // A write that only removes fields leaves no entry in managedFields, so an entry that
+            // is older than the last change is ignored.
             let earliest = last.map_or(Timestamp::MIN, |last| last.time.0);
             let write = workload
                 .template_write
@@ -341,7 +349,8 @@ impl<'a> Changes<'a> {
             new.time = Time(whole_seconds(
                 write.map_or(self.facts.inputs.now, |write| write.at),
             ));
-            // The tool that has written the template need not own the sources.
+            // The tool that has written the template need not own the sources. So a change without
+            // fields names the tool that has written the sources.
             let of_sources = self
                 .last_write(&new.sources)
                 .filter(|_| new.fields.is_empty());
@@ -401,7 +410,8 @@ impl<'a> Changes<'a> {
         }
     }
 
-    /// Adds that the sources have returned to what the pods run, which makes no revision.
+    /// Adds a change when the sources have returned to what the pods run. Such a return makes no
+    /// revision, so nothing else would list it.
     fn record_reverted_sources(&mut self, reading: &Reading) {
         let is_settled = self.facts.lacking().next().is_none()
             && self.facts.head.rollout_state.rolled_back.is_none()
@@ -417,14 +427,15 @@ impl<'a> Changes<'a> {
         }
     }
 
-    /// The sources whose present content was taken back.
+    /// The sources whose present content was rolled back.
     fn rejected_sources(&self) -> impl Iterator<Item = ChangedSource> {
         let lacking = self.facts.lacking();
         let rejected = lacking.filter(|lacking| lacking.hold == Some(Hold::Rejected));
         rejected.map(LackingSource::as_changed)
     }
 
-    /// The list lacks a change that was taken back before there was an account.
+    /// The change that was rolled back. It is added if the list lacks it, which happens if the
+    /// rollback came before the first `status.account`.
     fn rejected(&mut self) -> Option<WorkloadChange> {
         let rollback = self.facts.head.rollout_state.rolled_back.as_ref()?;
         let sources: Vec<_> = self.rejected_sources().take(MAX_NAMES).collect();
@@ -436,7 +447,8 @@ impl<'a> Changes<'a> {
         Some(self.changes[index].clone())
     }
 
-    /// A change that only waits is listed when it reaches the workload.
+    /// The change that the pods lack. A held change is listed now, and a change that only waits is
+    /// listed when it reaches the workload.
     fn lacking(&mut self, reading: &Reading) -> Option<WorkloadChange> {
         let lacking = self
             .facts

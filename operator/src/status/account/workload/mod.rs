@@ -1,4 +1,4 @@
-//! Finds the state of a protected workload, and what its account says beside that.
+//! Finds the state of a protected workload, and the other details of its status.
 //!
 //! `changes` continues the list of changes, `state` reads the decision of a run, and the other
 //! modules describe the pods, the release and the configs that its sidecars read.
@@ -51,19 +51,19 @@ pub struct Facts<'a> {
     pub findings: &'a Findings,
     /// The published revision.
     pub head: &'a Head,
-    /// The earlier ones.
+    /// The history.
     pub log: &'a Log,
     /// The pods, the gates and the time.
     pub inputs: &'a RolloutInputs,
     /// The workload.
     pub workload: &'a ObservedWorkload,
-    /// How far it has come with the published revision.
+    /// How far the workload has come with the published revision.
     pub restart: Option<&'a RestartStatus>,
     /// The configs that its sidecars read.
     pub configs: &'a [Neighbour],
     /// The revisions of its Helm release, oldest first.
     pub helm_history: &'a [HelmRevision],
-    /// The account of the run before.
+    /// The status of the previous run.
     pub previous: Option<&'a Account>,
 }
 
@@ -74,7 +74,7 @@ impl Facts<'_> {
         Changes::continued(self).revisions_to_compare()
     }
 
-    /// Builds the account. `changed` is the difference between those revisions.
+    /// Builds the status. `changed` is the difference between those revisions.
     #[must_use]
     pub fn tell(&self, changed: Option<Vec<ChangedSource>>) -> Told {
         let mut changes = Changes::continued(self);
@@ -87,7 +87,7 @@ impl Facts<'_> {
             reading = read_configs::suspect(reading, self.configs);
         }
         let is_return = subject.is_some_and(|change| is_return(change, &history));
-        // A return brings the old version.
+        // A return brings the old version back, so the pods that have this change count as old.
         let version =
             |pinned: &PinnedPod| match (pods::has_change(self, &reading, pinned), is_return) {
                 (true, false) | (false, true) => PodVersion::New,
@@ -157,7 +157,7 @@ impl Facts<'_> {
     }
 
     /// The sources whose changes the published content lacks. They were found before this run's
-    /// decision, which may have published those that nothing held.
+    /// decision. If that decision has published, only the sources that are held still count.
     fn lacking(&self) -> impl Iterator<Item = &LackingSource> {
         let has_published = matches!(self.outcome, ApplyOutcome::Published { .. });
         let all = self.findings.lacking.iter();
@@ -196,7 +196,7 @@ impl Facts<'_> {
     }
 }
 
-/// Adds what is known of the pods to an account that has no verdict.
+/// Adds what is known of the pods to a status that has no verdict.
 pub(super) fn count_pods(account: &mut Account, inputs: &RolloutInputs, reading: &Reading) {
     account.pods = pods::groups(inputs, |_| PodVersion::New);
     if let Some(workload) = &inputs.workload {

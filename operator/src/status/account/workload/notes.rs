@@ -16,7 +16,7 @@ use crate::{
     },
 };
 
-/// The most notes of an account, besides those on other readers.
+/// The most notes of a status, besides the notes on other readers.
 const MAX_NOTES: usize = 8;
 
 pub(super) fn of(

@@ -1,5 +1,5 @@
-//! Tells of pods without copies: those that await their first ones, and those that have missed
-//! them.
+//! Describes pods without copies: pods that await their first copies, and pods that have missed
+//! their copies.
 
 use quorate_crds::WorkloadState as State;
 
@@ -68,7 +68,7 @@ pub(super) fn with_outdated_pods(facts: &Facts<'_>) -> Option<Reading> {
     })
 }
 
-/// Names the strays, and says what becomes of them.
+/// Names the pods that have missed their copies, and says what becomes of them.
 pub(super) fn note_on_strays(facts: &Facts<'_>) -> Option<String> {
     let strays = Strays::of(facts.head, facts.inputs);
     let names = name_list(strays.all().map(|pinned| pinned.pod.name.as_str()));

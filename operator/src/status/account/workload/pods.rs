@@ -35,7 +35,8 @@ pub(super) fn has_change(facts: &Facts<'_>, reading: &Reading, pinned: &PinnedPo
             let hash = failed.map(|entry| &entry.hash);
             pinned.hash.is_some() && pinned.hash.as_ref() == hash.or(rollback.map(|of| &of.hash))
         }
-        // A release may have brought the held change, or may need it.
+        // A release may have brought the held change, or may need it. So the pods of a new pod spec
+        // count as having the change.
         About::Lacking => {
             let is_new_pod_spec = proofs::of_code(head, &facts.workload.template.code).is_none();
             let awaits_restart = facts
@@ -43,7 +44,7 @@ pub(super) fn has_change(facts: &Facts<'_>, reading: &Reading, pinned: &PinnedPo
                 .any(|lacking| lacking.hold == Some(Hold::NoWayBack));
             pinned.is_current && is_new_pod_spec && !awaits_restart
         }
-        // The content of a pod without copies is not known.
+        // The content of a pod without copies is not known, so only its template counts.
         About::Current | About::Tried | About::Pods
             if !facts.is_baking() && pinned.hash.is_none() =>
         {
@@ -90,7 +91,8 @@ pub(super) fn serving(groups: &[PodGroup], desired: usize, reading: &Reading) ->
         ready(PodVersion::New),
         count(desired),
     );
-    // Ready pods may be failing their requests.
+    // While the workload is failing, ready pods may be failing their requests. So they are called
+    // ready, and not serving.
     let is_in_doubt = reading.state == WorkloadState::Failing || reading.old_pods_fail;
     let doing = if is_in_doubt { "ready" } else { "serving" };
     let (amount, verb) = match (old + new, desired) {
@@ -113,7 +115,7 @@ pub(super) fn serving(groups: &[PodGroup], desired: usize, reading: &Reading) ->
 }
 
 /// A pod of the present template that cannot start, with the reason. Every pod waits for a moment
-/// while its containers are created.
+/// while its containers are created, so that wait counts only once it has lasted.
 pub(super) fn waiting(inputs: &RolloutInputs) -> Option<(&Pod, &Waits)> {
     let current = inputs.staying_pinned().filter(|pinned| pinned.is_current);
     let waiting = current.filter_map(|PinnedPod { pod, .. }| {
@@ -125,7 +127,7 @@ pub(super) fn waiting(inputs: &RolloutInputs) -> Option<(&Pod, &Waits)> {
 }
 
 /// Whether at least half of the wanted pods serve. Without a probe, a pod that keeps crashing is
-/// ready after each start.
+/// ready after each start, so a pod with two recent crashes does not count.
 pub(super) fn half_serve(facts: &Facts<'_>) -> bool {
     let serves = |pinned: &&PinnedPod| {
         let health = &pinned.pod.health;
@@ -141,7 +143,8 @@ pub(super) fn half_serve(facts: &Facts<'_>) -> bool {
 pub(super) fn most_troubled(inputs: &RolloutInputs) -> Option<&Pod> {
     let all = inputs.staying_pinned();
     let troubled = all.filter(|PinnedPod { pod, .. }| !pod.ready || pod.health.crashes() > 0);
-    // The same pod is named while others crash in turn.
+    // Pods are ordered by name, so that the status keeps naming the same pod while several pods
+    // crash in turn.
     let first = troubled.min_by_key(
         |PinnedPod {
              pod, is_current, ..
@@ -150,7 +153,7 @@ pub(super) fn most_troubled(inputs: &RolloutInputs) -> Option<&Pod> {
     first.map(|pinned| &pinned.pod)
 }
 
-/// Whether a pod fails that is like those which the workload would create.
+/// Whether a pod fails that is like the pods which the workload would create now.
 pub(super) fn has_unready_successor(facts: &Facts<'_>) -> bool {
     let mut unready = (facts.inputs.staying_pinned()).filter(|pinned| !pinned.pod.ready);
     unready.any(|pinned| {

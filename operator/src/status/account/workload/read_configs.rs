@@ -39,7 +39,7 @@ impl Neighbour {
     }
 }
 
-/// What the account of a workload says of a config that its sidecars read.
+/// What the status of a workload says of a config that its sidecars read.
 #[must_use]
 pub fn news_for_readers(config: &DistributedConfig) -> String {
     let account = shown_account(config);

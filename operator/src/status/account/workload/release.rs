@@ -100,8 +100,8 @@ pub(super) fn next_step(
     })
 }
 
-/// Names the sources of a change, except a password that was taken back with it and has gone on
-/// alone.
+/// Names the sources of a change. A password that was rolled back with the change, and has since
+/// reached the pods alone, needs no correction and is left out.
 fn sources_to_correct(
     facts: &Facts<'_>,
     reading: &Reading,
@@ -125,22 +125,23 @@ fn sources_to_correct(
     name_list(names.into_iter())
 }
 
-/// Whether only a restart has brought sources on which no pod has worked. The template before it
-/// would read the same sources.
+/// Whether only a restart has brought sources on which no pod has worked. The earlier template
+/// would read the same sources, so a rollback of the template would not help.
 fn is_restart_on_untried_sources(facts: &Facts<'_>, change: Option<&WorkloadChange>) -> bool {
     change.is_some_and(|change| change.fields == [WorkloadChange::RESTART])
         && proofs::of_code(facts.head, &facts.workload.template.code).is_none()
 }
 
-/// Whether a Helm upgrade may still be waiting for the pods. A rollback beside it makes them ready,
-/// so that upgrade would report success for a release that does not run.
+/// Whether a Helm upgrade may still be waiting for the pods. A rollback during that wait makes the
+/// pods ready, and the upgrade would report success for a release that does not run. So the advice
+/// is to stop the upgrade first.
 fn may_helm_wait(facts: &Facts<'_>) -> bool {
     let write = facts.workload.template_write.as_ref();
     facts.is_baking() && write.is_some_and(|write| write.tool == Tool::Helm)
 }
 
-/// Whether the new pod has failed beside a Deployment's only pod, with which it shares a volume.
-/// If that is locked, every change fails.
+/// Whether the new pod has failed beside a Deployment's only pod, with which it shares a volume. If
+/// the old pod locks that volume, every change fails.
 fn may_have_met_a_lock(facts: &Facts<'_>, reading: &Reading) -> bool {
     let workload = facts.workload;
     matches!(
@@ -166,14 +167,15 @@ pub(super) fn brought_template(facts: &Facts<'_>, change: Option<&WorkloadChange
     })
 }
 
-/// How the tool that has made a release takes it back. Another tool's rollback would go to another
-/// version, or be undone by self-healing.
+/// How to roll a release back with the tool that has made it. Another tool's rollback would go to
+/// another version, or be undone by self-healing.
 pub(super) fn way_back(facts: &Facts<'_>, change: Option<&WorkloadChange>) -> String {
     let (workload, target) = (facts.workload, target(facts));
     let tool = workload.template_write.as_ref().map(|write| &write.tool);
     let good = change.and_then(|change| change.from.as_ref()?.name.as_ref());
     let good = (workload.versions.iter()).find(|version| Some(&version.name) == good);
-    // A plain rollback goes back by one release, which may have failed too.
+    // A plain rollback goes back by one release, which may have failed too. So the command names
+    // the good revision if that is further back.
     let is_further_back = good
         .zip(workload.predecessor())
         .filter(|(good, previous)| !good.template.is_like(&previous.template));
@@ -200,8 +202,8 @@ pub(super) fn way_back(facts: &Facts<'_>, change: Option<&WorkloadChange>) -> St
     }
 }
 
-/// The last revision of the Helm release before the workload left the version that has worked.
-/// Helm's own verdict is not enough, since it reports success for whatever it does not wait for.
+/// The last revision of the Helm release before the workload left the version that has worked. Helm
+/// reports success for whatever it does not wait for, so its own verdict is not enough.
 fn last_good_revision(facts: &Facts<'_>, change: &WorkloadChange) -> Option<i64> {
     let good = &change.from.as_ref()?.template;
     let is_away =
@@ -256,7 +258,7 @@ pub(super) fn actions(
             change.sources.is_empty() && change.fields != [WorkloadChange::RESTART]
         });
     let can_undo = match (reading.about, reading.state) {
-        // Older content is no cure for a pod spec.
+        // `undo` only restores older content, which cannot cure a change of the pod spec alone.
         _ if is_pod_spec_alone => false,
         _ if is_baking => can_take_back(facts),
         (About::Rejected | About::Lacking, _) => false,

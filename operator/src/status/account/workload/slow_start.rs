@@ -1,5 +1,5 @@
-//! Tells of a pod that is slow to start, and that no other pod stands in for. The operator spares
-//! it until the deadline, so only a person can end an outage sooner.
+//! Describes a pod that is slow to start, and that no other pod stands in for. The operator spares
+//! such a pod until the deadline, so only a person can end an outage sooner.
 
 use quorate_crds::WorkloadState as State;
 
@@ -38,8 +38,9 @@ pub(super) fn explain(facts: &Facts<'_>, reading: Reading) -> Reading {
     }
 }
 
-/// A StatefulSet replaces no member that is unready. While others are unready too, the member may
-/// be waiting for its quorum, or its successor may fail like them.
+/// Whether a slow member keeps its own successor from starting, because a StatefulSet replaces no
+/// member that is unready. While other members are unready too, the slow member may be waiting for
+/// its quorum, or its successor may fail like them. So it counts only if all others are ready.
 fn blocks_its_successor(facts: &Facts<'_>, slow: &PinnedPod) -> bool {
     let mut all = facts.inputs.staying_pinned();
     slow.pod.health.is_member

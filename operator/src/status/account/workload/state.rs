@@ -47,13 +47,15 @@ pub(super) fn read(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Readi
         (_, ApplyOutcome::Blocked(BlockReason::NoGoodRevision(failure))) => {
             let cause =
                 format!("{failure}, and there are no earlier ConfigMaps and Secrets to go back to");
-            // Only the reports of sidecars have the output of a program.
+            // Only the reports of sidecars quote the output of a program, so a chat needs a plain
+            // clause only if there are reports.
             let has_reports = !facts.inputs.replicas.is_empty();
             Reading::new(State::Failing, About::Current, &cause, Advice::Correct)
                 .quoting(has_reports.then(|| "it has failed".to_owned()))
         }
         (Reason::RolledBack, _) if let Some(rollback) = rollback => taken_back(facts, rollback),
-        // The restored content may get a trial of its own, which is nobody's change.
+        // The restored content may get a trial of its own. That trial is nobody's change, so the
+        // status goes on showing the rollback.
         (Reason::RolloutProgressing, _)
             if let Some(rollback) = rollback
                 && current.is_none()
@@ -68,7 +70,8 @@ pub(super) fn read(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Readi
             let advice = strays.need_a_person().then_some(Advice::DeleteStrays);
             with_leftovers(rollback, advice.unwrap_or(Advice::Correct))
         }
-        // Nobody should delete a pod whose successor would fail.
+        // Nobody should delete a pod whose successor would fail. So the advice to delete the
+        // remaining pods is given only if no such successor is failing.
         (Reason::RestartFailed, _)
             if let Some(rollback) = rollback
                 && !pods::has_unready_successor(facts) =>
@@ -104,7 +107,7 @@ fn held(cause: &str, advice: impl Into<Option<Advice>>) -> Reading {
     Reading::new(State::Held, About::Lacking, cause, advice)
 }
 
-/// A workload that wants no pods is not failing. What has failed stays in its account.
+/// A workload that is scaled to zero is not failing. A change that has failed stays in its status.
 fn at_zero(mut reading: Reading) -> Reading {
     reading.state = match (reading.state, reading.about) {
         (State::Failing, About::Pods) => return Reading::plain(State::Stable, About::Current),
@@ -128,9 +131,10 @@ pub(super) fn problems<'a>(facts: &Facts<'a>) -> Option<&'a Problems> {
     }
 }
 
-/// A failure that the published content stays with.
+/// The state when the published content has failed and is not rolled back.
 fn of_kept(facts: &Facts<'_>, kept: &Kept) -> Reading {
-    // The first cause stands, whatever a later command or outage adds.
+    // A later command or outage must not hide why a release has failed, so the recorded cause comes
+    // first.
     let recorded = halt::standing(facts.head, facts.inputs);
     let (failure, cause) = recorded.map_or((&kept.failure, kept.cause), |failure| {
         (&failure.reason, Some(failure.cause))
@@ -170,7 +174,7 @@ fn of_kept(facts: &Facts<'_>, kept: &Kept) -> Reading {
     with_waiting_pod(facts, reading)
 }
 
-/// A workload's own pods show what has delayed them.
+/// The pods of a workload show what has delayed them, so the advice is to inspect a pod.
 fn for_workload(facts: &Facts<'_>, advice: Advice) -> Advice {
     match advice {
         Advice::FindDelay => inspection(facts),
@@ -193,7 +197,7 @@ fn taken_back(facts: &Facts<'_>, rollback: &RolledBack) -> Reading {
     with_waiting_pod(facts, reading)
 }
 
-/// Pods fail, and no trial blames a change for it.
+/// The state when pods fail, and no trial blames a change for it.
 fn unwell(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Reading {
     let (head, inputs) = (facts.head, facts.inputs);
     let has_new_pod_spec = current.is_some_and(|change| {
@@ -220,7 +224,7 @@ fn unwell(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Reading {
     with_waiting_pod(facts, reading.quoting(troubles.without_output))
 }
 
-/// A change breaks a rule, looks like an accident, or lacks what the pods require.
+/// The state when a change breaks a rule, looks like an accident, or lacks what the pods require.
 fn refused(facts: &Facts<'_>, problems: &Problems) -> Reading {
     let is_missing = (problems.0.iter()).all(|problem| problem.kind == ProblemKind::SourceMissing);
     let advice = match () {
@@ -253,7 +257,7 @@ fn reasons<'a>(lacking: impl Iterator<Item = &'a LackingSource>) -> Option<Strin
     (!all.is_empty()).then(|| all.join("; "))
 }
 
-/// A change has failed elsewhere, or the operator cannot restart the workload.
+/// The state when a change has failed elsewhere, or the operator cannot restart the workload.
 fn blocked(facts: &Facts<'_>) -> Reading {
     let stopped = || facts.lacking().filter(|lacking| lacking.needs_person());
     let Some(reasons) = reasons(stopped()) else {
@@ -315,7 +319,7 @@ fn in_progress(facts: &Facts<'_>) -> Reading {
     with_waiting_pod(facts, reading)
 }
 
-/// The workload leaves pods on the old version until a person acts.
+/// The state when the workload leaves pods on the old version until a person acts.
 fn without_replacement(facts: &Facts<'_>) -> Option<Reading> {
     let state = &facts.workload.state;
     let waiting = |cause: &str, advice| Reading::new(State::Waiting, About::Current, cause, advice);
@@ -368,7 +372,8 @@ fn at_rest(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Reading {
 /// Adds why a new pod does not start, which then decides on the next step too.
 fn with_waiting_pod(facts: &Facts<'_>, reading: Reading) -> Reading {
     let Some((pod, waits)) = pods::waiting(facts.inputs) else {
-        // A StatefulSet lacks a pod for a moment whenever it replaces one.
+        // A StatefulSet lacks a pod for a moment whenever it replaces a pod. That looks like a
+        // refusal of new pods, so a refusal is reported only once it has lasted.
         let has_lasted =
             |since| facts.inputs.seconds_since(since).cast_signed() >= Times::SHORTEST_START;
         let is_refused = facts.workload.refused_since.is_some_and(has_lasted);
