@@ -3,8 +3,8 @@
 //!
 //! | Evidence | The content returns |
 //! |---|---|
-//! | Pods fail on the old content too, at any later time | *Excused*: for a while, pods that cannot start do not roll it back |
-//! | The outage is over in which it was rolled back, or a Secret has ended the outage | *Retried*, once |
+//! | Pods later fail on the old content too | *Excused*: for a while, failed starts do not count |
+//! | It was rolled back in an outage that is over, or that a Secret has ended | *Retried*, once |
 //! | Another workload has got its Secret since, and may be its server | *Retried*, once its failed pod ends |
 //! | Its pods have failed only to start, and others serve | *Retried*, twice and minutes apart |
 //! | The old files did not end the failure, and the same pods recover later | *Retried*, once |
