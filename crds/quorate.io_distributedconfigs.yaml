@@ -2040,7 +2040,9 @@ spec:
                         maxLength: 32768
                         type: string
                       names:
-                        description: The first eight dependent configs in each state, beginning with those that have rejected the change.
+                        description: |-
+                          The first eight dependent configs in each state, beginning with those that have rejected the
+                          change.
                         items:
                           description: A config that uses another one.
                           properties:

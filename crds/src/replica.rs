@@ -125,7 +125,7 @@ pub enum ReplicaState {
     /// The pod could not confirm within the maximum age that this is the latest revision, or cannot
     /// write its files.
     Stale,
-    /// The config's head is gone. The pod keeps its files.
+    /// The config's published Secret is gone. The pod keeps its files.
     Orphaned,
     /// A state that only a newer version knows. It is no vote, and is never written.
     #[serde(other)]

@@ -46,7 +46,7 @@ const TABLE: &[Row] = &[
     read(&["quorate.io/memory-request", "quorate.io/memory-limit"], "`16Mi`, `64Mi`",
         "The files count towards the limit. An empty string removes the request or limit"),
     read(&["quorate.io/cpu-request", "quorate.io/cpu-limit"], "`5m`, none",
-        "These four defaults [follow the pod](#resources)"),
+        "The sidecar's CPU. The defaults of CPU and memory [depend on the pod](#resources)"),
     read(&["quorate.io/volume-size"], "`32Mi`",
         "The size limit of all files. Each config has up to three sets of them, one more \
          while reload hooks are due, and two more with `mount.CONFIG`"),
@@ -62,10 +62,10 @@ const TABLE: &[Row] = &[
     read(&["quorate.io/check-memory"], "`256Mi`",
         "The memory limit of their container, in `Mi` or `Gi`"),
     read(&["quorate.io/check-memory-request"], "the sidecar's",
-        "Its memory request")
+        "The memory request of the container of these commands")
         .form("^([1-9][0-9]{0,11}(Ki|Mi|Gi|k|M|G)?)?$", "must be a quantity such as 64Mi"),
     read(&["quorate.io/check-cpu-request", "quorate.io/check-cpu-limit"], "the sidecar's",
-        "Its CPU")
+        "The CPU of the container of these commands")
         .form("^([1-9][0-9]{0,5}m?|[0-9]{1,3}[.][0-9]{1,3})?$", "must be a quantity such as 500m"),
     passed(&["quorate.io/check-exec", "quorate.io/check-http"], "none",
         "Other [pre-publish checks](hooks.md#checks-by-http-or-a-program)"),

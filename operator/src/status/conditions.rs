@@ -141,17 +141,20 @@ fn blocked(reason: &BlockReason) -> ConditionSet {
         BlockReason::NameTaken {
             object,
             description,
-        } => stalled(
-            if *object == "head" {
-                Reason::HeadNameTaken
+        } => {
+            let (reason, secret) = if *object == "head" {
+                (Reason::HeadNameTaken, "published Secret")
             } else {
-                Reason::CandidateNameTaken
-            },
-            format!(
-                "{description} has the name of this config's {object} and is not overwritten: \
-                 rename or delete it"
-            ),
-        ),
+                (Reason::CandidateNameTaken, *object)
+            };
+            stalled(
+                reason,
+                format!(
+                    "{description} has the name of this config's {secret} and is not \
+                     overwritten: rename or delete it"
+                ),
+            )
+        }
         BlockReason::AwaitingArchive(revision) => reconciling(
             Reason::AwaitingArchive,
             format!(
