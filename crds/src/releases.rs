@@ -103,7 +103,7 @@ pub enum ReleaseStage {
     Yielding,
     /// It was rolled back or reverted, and some new pods try the published files.
     Probing,
-    /// They have failed on those too, so all new pods keep it.
+    /// Those are no cure, so the new pods keep it.
     Stranded,
     /// The new pods follow the published revision.
     #[serde(other)]

@@ -1,14 +1,16 @@
 //! Says what the status shows of content that comes with a new pod spec.
 
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, Phase, Release, ReleaseStage, Strategy, head::Head};
+use quorate_crds::{
+    DistributedConfig, Phase, Release, ReleaseStage, RollbackCause, Strategy, head::Head,
+};
 
 use super::{ConditionSet, conditions::reconciling};
 use crate::{
     Reason,
     decide::{
         facts::{RolloutInputs, rollout_of, words::name_list},
-        releases::{Restraint, may_get_new_judges, restraint},
+        releases::{Restraint, may_get_new_judges, restraint, waits_for_end_of_outage},
     },
     store::{Pod, health::Role},
 };
@@ -45,6 +47,12 @@ pub fn with_releases(
             "the old pods have rejected it, and pods of a new version would try it again"
                 .to_owned(),
         ),
+        Reason::RolledBack if waits_for_end_of_outage(head, &rollout_of(&config.spec), inputs) => {
+            reconciling(
+                Reason::RolloutProgressing,
+                "the old pods fail too, so the trial waits until the pods are healthy".to_owned(),
+            )
+        }
         Reason::Published if conditions.ready == Some(true) && keeps_other_files() => {
             ConditionSet {
                 ready: Some(false),
@@ -64,28 +72,55 @@ pub(super) fn is_verdict_open(conditions: &ConditionSet, head: &Head) -> bool {
     conditions.reason == Reason::RolloutProgressing && is_idle && !state.health.releases.is_empty()
 }
 
-/// The workloads whose new pods fail both with the content of their release and without it.
-fn stranded(head: &Head) -> Option<String> {
-    let releases = head.rollout_state.health.releases.iter();
-    let stranded = releases.filter(|(_, release)| release.stage() == Some(ReleaseStage::Stranded));
-    Some(name_list(stranded.map(|(workload, _)| workload.as_str())))
-        .filter(|names| !names.is_empty())
-}
-
-/// The next step if the new pods of a release cannot go back to the published files.
-pub(super) fn next_step(config: &DistributedConfig, head: &Head) -> Option<String> {
-    let (workloads, annotations) = (stranded(head)?, config.annotations());
+/// The next step if the content of a release was rolled back, but its new pods are not known to
+/// start on the published files.
+pub(super) fn next_step(
+    config: &DistributedConfig,
+    head: &Head,
+    inputs: &RolloutInputs,
+) -> Option<String> {
+    let state = &head.rollout_state;
+    // A record outlasts the pods that a rollback of the workload has ended.
+    let in_stage = |stage: ReleaseStage| {
+        let releases = state.health.releases.iter().filter(|(workload, release)| {
+            let mut staying = inputs.pods.iter().filter(|pod| !pod.terminating);
+            release.stage() == Some(stage) && staying.any(|pod| is_new(pod, workload, release))
+        });
+        Some(name_list(releases.map(|(workload, _)| workload.as_str())))
+            .filter(|names| !names.is_empty())
+    };
+    let is_rolled_back = state.rolled_back.is_some();
+    let (workloads, doubt) = match in_stage(ReleaseStage::Stranded) {
+        Some(workloads) => (workloads, "fail on the old files too"),
+        None if is_rolled_back => (
+            in_stage(ReleaseStage::Probing)?,
+            "have not started on the old files",
+        ),
+        None => return None,
+    };
+    let annotations = config.annotations();
     let way_back = match annotations.get("meta.helm.sh/release-name") {
         Some(release) if !config.labels().contains_key("helm.toolkit.fluxcd.io/name") => {
             let namespace = annotations.get("meta.helm.sh/release-namespace").cloned();
             let namespace = namespace.or_else(|| config.namespace()).unwrap_or_default();
-            format!("with `helm rollback {release:.53} -n {namespace:.63}`")
+            format!(
+                "with `helm rollback {release:.53} -n {namespace:.63}`, which after several failed \
+                 upgrades needs the last good revision of `helm history`"
+            )
         }
         _ => "by reverting their commit, or by applying the previous manifests".to_owned(),
     };
+    let was_only_unready = (state.rolled_back.iter())
+        .any(|rollback| state.rollback_cause(rollback) == RollbackCause::Unready);
+    let mut contents = (state.health.releases.values()).filter_map(|of| of.content.as_ref());
+    let outage = if was_only_unready && contents.all(|content| !content.is_retried) {
+        "look for an outage, after which the change returns by itself; otherwise "
+    } else {
+        ""
+    };
     Some(format!(
-        "correct the release of {workloads}, whose new pods fail on the old files too, or roll \
-         back its pod spec and its files together {way_back}"
+        "{outage}correct the release of {workloads}, whose new pods {doubt}, or roll back its pod \
+         spec and its files together {way_back}"
     ))
 }
 

@@ -67,6 +67,42 @@ async fn a_new_leader_goes_on_counting_the_failures_of_a_gate() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_successors_of_a_bare_canary_pod_check_its_change_again() {
+    for (by, is_tried) in [("the pre-publish check", true), ("a reload hook", false)] {
+        let shop = Shop::new();
+        let map = json!({"metadata": {"name": "m", "namespace": "shop"}, "data": {"k": "v"}});
+        shop.api.put("/api/v1/namespaces/shop/configmaps", map);
+        shop.change("web", |spec| {
+            spec["rollout"] = json!({"strategy": "Canary"});
+            spec["filesFrom"] = json!([{"configMapRef": {"name": "m"}}]);
+        })
+        .await;
+        let _operator = shop.operator().await;
+        shop.report("a", 1, "Applied").await;
+        shop.set(2).await;
+        shop.put_report("a", 1, "Rejected");
+        shop.api.edit(&format!("{REPLICAS}/web.a"), |report| {
+            report["spec"]["message"] = json!(format!("rejected by {by}: no such file"));
+        });
+        pass(6).await;
+        shop.shows("Ready", "RolledBack");
+        shop.api.remove(&format!("{PODS}/a"));
+        shop.api.remove(&format!("{REPLICAS}/web.a"));
+        shop.pod("b", "web");
+        shop.put_report("b", 1, "Applied");
+        shop.api.edit(&format!("{REPLICAS}/web.b"), |report| {
+            report["metadata"]["creationTimestamp"] = json!(jiff::Timestamp::now());
+        });
+        pass(6).await;
+        assert_eq!(
+            shop.head().rollout_state.rollout.is_some(),
+            is_tried,
+            "{by}"
+        );
+    }
+}
+
 /// In real time, since the webhook has a real socket.
 #[tokio::test]
 async fn a_webhook_hears_of_each_rollback_hold_and_recovery_once() {

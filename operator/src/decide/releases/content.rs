@@ -15,10 +15,11 @@ use quorate_crds::{
 use super::Step;
 use crate::{
     decide::{
-        facts::{DecisionInput, Desired, RolloutInputs, Times, rollout_of},
+        facts::{Desired, RolloutInputs, Times, rollout_of},
+        pods::Exposure,
         verdict::rejected,
     },
-    store::ObservedCandidate,
+    store::{ObservedCandidate, ReplicaReport},
 };
 
 /// The rule of a user that keeps a candidate from pods which no step has chosen.
@@ -211,6 +212,14 @@ impl<'a> Step<'a> {
                 ..trial(hash, after)
             };
             release.current.needs = None;
+            // Pods that have left the rejected content must not return to it for its correction.
+            let pods = self.new_pods(release);
+            let has_left = |(pod, report): &(Exposure<'_>, &ReplicaReport)| {
+                report.has_files_of(head.revision) && pod.works()
+            };
+            if !pods.is_empty() && pods.iter().all(has_left) {
+                release.current.hold = None;
+            }
         }
     }
 
@@ -270,27 +279,4 @@ pub(super) fn give_another_try(state: &mut RolloutState, head: &Head, rollback: 
     state.rolled_back = returned.rolled_back;
     state.health.rejected = returned.health.rejected;
     state.health.rejected_parts = returned.health.rejected_parts;
-}
-
-/// Pods with fixed content check a revision before their restart. Their workload tells of its new
-/// pod spec itself, since its new pods start on the old content and give no verdict.
-pub(super) fn return_for_pinned_pods(
-    state: &mut RolloutState,
-    context: &DecisionInput<'_>,
-    head: &Head,
-) {
-    let (spec, inputs) = (context.spec, context.inputs);
-    let Some((rollback, changed_at)) = state.rolled_back.clone().zip(inputs.template_changed_at)
-    else {
-        return;
-    };
-    let since_rollback = rollback.at.as_second()..=inputs.now.as_second() + Times::CLOCK_SKEW;
-    let is_desired =
-        (context.desired.iter()).any(|of| of.is_known_as(&rollback.hash, rollback.inputs.as_ref()));
-    let is_recent =
-        inputs.seconds_since(rollback.at) < rollout_of(spec).progress_deadline().seconds();
-    let is_free = !spec.suspend && spec.pin.is_none();
-    if since_rollback.contains(&changed_at.as_second()) && is_desired && is_recent && is_free {
-        give_another_try(state, head, &rollback);
-    }
 }

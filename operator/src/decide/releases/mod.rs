@@ -8,19 +8,21 @@
 //! 2. `content` says which content came with the newest. Its pods start on that content, and
 //!    [`roles`] makes them its only judges in their workload.
 //! 3. [`holds`] keeps the predecessors on their files after the publication.
-//! 4. If the content is rolled back, `way_back` tries the old files on some new pods before the
+//! 4. If the content is rolled back, `way_back` tries the old files on one new pod before the
 //!    others lose theirs.
 //!
-//! A protected workload needs none of this, since each of its pods has fixed content.
+//! `unknown_specs` covers the pods that tell no pod spec. A protected workload needs none of this,
+//! since each of its pods has its own copies.
 
 mod content;
 pub mod holds;
 mod order;
 pub mod roles;
+mod unknown_specs;
 mod way_back;
 
 use jiff::Timestamp;
-use quorate_crds::{Release, ReleaseStage, RollbackCause, head::Head};
+use quorate_crds::{ContentStanding, Release, ReleaseStage, RollbackCause, Rollout, head::Head};
 
 use super::{
     facts::{Action, DecisionInput, RolloutInputs, Times},
@@ -34,9 +36,10 @@ pub use content::{Restraint, restraint};
 #[must_use]
 pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     let inputs = context.inputs;
+    let outdated = unknown_specs::outdated_rollback(context, head);
     let has_nothing_to_record = head.rollout_state.health.releases.is_empty()
         && inputs.templates().next().is_none()
-        && inputs.template_changed_at.is_none();
+        && outdated.is_none();
     if context.spec.workload.is_some() || has_nothing_to_record {
         return None;
     }
@@ -60,7 +63,10 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
         }
     }
     state.health.releases = releases;
-    content::return_for_pinned_pods(&mut state, context, head);
+    if let Some(rollback) = outdated.filter(|rollback| state.rolled_back.as_ref() == Some(rollback))
+    {
+        content::give_another_try(&mut state, head, rollback);
+    }
     holds::list_pods(&mut state, head, inputs);
     // The order of two pod specs is not worth a guess from an old list.
     (state != head.rollout_state).then(|| match state {
@@ -184,4 +190,18 @@ pub fn may_get_new_judges(head: &Head, inputs: &RolloutInputs) -> bool {
     let is_recent = inputs.seconds_since(rollback.at).cast_signed() < Times::RELEASE_LEAD;
     let has_no_pods = inputs.templates().next().is_none();
     inputs.may_precede_release(rollback.at) || (has_no_pods && is_recent)
+}
+
+/// Whether the content of a release was rolled back only because all pods failed together, and is
+/// due to return when they recover. A deploy tool would outlast that outage without Quorate.
+#[must_use]
+pub fn waits_for_end_of_outage(head: &Head, rollout: &Rollout, inputs: &RolloutInputs) -> bool {
+    let state = &head.rollout_state;
+    let record = (state.rolled_back.as_ref()).and_then(|rollback| state.rejected(&rollback.hash));
+    record.is_some_and(|record| {
+        let mut contents = (state.health.releases.values()).filter_map(|of| of.content.as_ref());
+        record.standing == ContentStanding::Withdrawn
+            && inputs.seconds_since(record.rollback.at) < rollout.progress_deadline().seconds()
+            && contents.any(|content| content.hash == record.rollback.hash)
+    })
 }

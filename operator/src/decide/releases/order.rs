@@ -141,7 +141,8 @@ impl Workload<'_> {
     }
 
     /// The predecessor to which the workload has been rolled back: the newest pod spec has lost all
-    /// its pods, or the sources have the files again on which that predecessor is held.
+    /// its pods, the sources have the files again on which that predecessor is held, or it has got
+    /// a pod since the sources went back to earlier files.
     fn returning(&self, release: &Release, head: &Head) -> Option<usize> {
         let DecisionInput {
             inputs,
@@ -167,9 +168,24 @@ impl Workload<'_> {
             let both = held.zip(desired.as_ref().ok());
             both.is_some_and(|(held, desired)| held.hash == desired.hash && held.hash != head.hash)
         };
+        let is_revert = head.restored.is_none()
+            && release.since.is_some_and(|since| head.decided_at > since)
+            && (log.range(..head.revision)).any(|(_, earlier)| earlier.hash == head.hash);
+        let follows_revert = |spec: &PodSpecFiles| {
+            let newest = self
+                .pods_of(&release.current)
+                .map(|pod| pod.created_at)
+                .max();
+            let is_younger = |pod: &PodTemplate| {
+                Some(pod.created_at) > newest
+                    && pod.created_at >= head.decided_at.as_second() - Times::CLOCK_SKEW
+            };
+            is_revert && spec.hold.is_none() && self.pods_of(spec).any(is_younger)
+        };
         release.predecessors.iter().position(|spec| {
             let is_alone = has_lost_all && (!may_get_a_pod || is_starting(spec));
-            self.has_pods(spec) && (is_alone || is_desired_again(spec) && release.since.is_some())
+            let is_awaited = is_desired_again(spec) && release.since.is_some();
+            self.has_pods(spec) && (is_alone || is_awaited || follows_revert(spec))
         })
     }
 

@@ -269,6 +269,46 @@ impl Web {
         self.after(5)
     }
 
+    /// The application goes on running, but is no longer ready.
+    fn hang(&mut self, name: &str) -> &mut Self {
+        let (now, pod) = (self.now(), self.pod(name));
+        (pod.ready, pod.health.changed_at) = (false, now);
+        pod.health.incidents.push(Incident {
+            exit: None,
+            from: now,
+            until: None,
+            seen_at: now,
+        });
+        self
+    }
+
+    fn recover(&mut self, name: &str) -> &mut Self {
+        let now = self.now();
+        self.serve(name)
+            .pod(name)
+            .health
+            .incidents
+            .last_mut()
+            .unwrap()
+            .until = Some(now);
+        self
+    }
+
+    /// A pod of the workload `worker` serves on the first revision.
+    fn with_worker(&mut self) -> &mut Self {
+        let health = &mut self.start("x1", 1).serve("x1").pod("x1").health;
+        health.workload = "worker".into();
+        health.template.as_mut().unwrap().workload = "worker".into();
+        self
+    }
+
+    fn probes(&self) -> Vec<&str> {
+        let names = self.inputs.pods.iter().map(|pod| pod.name.as_str());
+        names
+            .filter(|name| self.release().is_probe(&pod_id(name)))
+            .collect()
+    }
+
     fn delete(&mut self, name: &str) -> &mut Self {
         self.inputs.pods.retain(|pod| pod.name != name);
         self.inputs.replicas.remove(name);
@@ -481,15 +521,7 @@ fn content_that_only_the_old_pods_rejected_returns_with_its_release() {
 
     let mut shared = Web::new(&json!({}));
     shared
-        .start("x1", 1)
-        .serve("x1")
-        .pod("x1")
-        .health
-        .template
-        .as_mut()
-        .unwrap()
-        .workload = "worker".into();
-    shared
+        .with_worker()
         .write("new")
         .report("x1", 2, ReplicaState::Rejected)
         .refuse(2);
@@ -497,6 +529,21 @@ fn content_that_only_the_old_pods_rejected_returns_with_its_release() {
         shared.create("b1").is_rolled_back(),
         "another workload has refused it too"
     );
+}
+
+#[test]
+fn a_new_template_of_pods_with_fixed_content_ends_their_refusal() {
+    let returns = |changed_after: i64, change: fn(&mut Web)| {
+        let mut web = Web::new(&json!({}));
+        assert!(web.write("new").refuse(2).is_rolled_back());
+        change(web.after(changed_after.max(0)));
+        web.inputs.template_changed_at = Some(time(START + changed_after));
+        web.after(0).published() == "new"
+    };
+    assert!(returns(5, |_| {}));
+    assert!(!returns(-5, |_| {}), "that template has refused it");
+    assert!(!returns(600, |_| {}), "it is another deploy");
+    assert!(!returns(5, |web| web.spec.suspend = true));
 }
 
 #[test]
@@ -602,6 +649,89 @@ fn one_new_pod_tries_the_old_files_before_the_others() {
     );
 }
 
+/// The release is complete and published. Then both its pods are no longer ready, and `b2` tries
+/// the restored files.
+fn after_late_failure() -> Web {
+    let mut web = Web::in_release();
+    web.start("b2", 2)
+        .serve("b2")
+        .after(25)
+        .delete("a1")
+        .delete("a2")
+        .after(30);
+    web.hang("b1").hang("b2").after(25);
+    assert_eq!((web.published(), web.probes()), ("old", vec!["b2"]));
+    web.apply("b2", 3).after(5);
+    web
+}
+
+#[test]
+fn an_outage_after_a_release_takes_its_content_from_one_pod_only() {
+    let mut web = after_late_failure();
+    web.recover("b2").after(3).recover("b1").after(10);
+    assert_eq!(web.probes(), ["b2"]);
+    assert_eq!(web.release().current.hold.unwrap().revision, 2);
+    assert!(!web.after(15).is_rolled_back() && web.probes().is_empty());
+}
+
+#[test]
+fn only_a_start_proves_that_the_new_pods_can_use_the_old_files() {
+    let cured = || {
+        let mut web = after_late_failure();
+        assert_eq!(web.recover("b2").after(10).probes(), ["b1", "b2"]);
+        web.apply("b1", 3).after(1).recover("b1").after(100);
+        assert_eq!(web.release().stage(), Some(ReleaseStage::Probing));
+        web
+    };
+    let mut usable = cured();
+    usable.pod("b1").health.start.oldest_run = Some(usable.now());
+    assert_eq!(usable.after(1).release().stage(), Some(ReleaseStage::Over));
+
+    let mut unusable = cured();
+    assert_eq!(unusable.crash("b1").probes(), ["b2"], "b2 still serves");
+    assert_eq!(unusable.release().current.hold.unwrap().revision, 2);
+
+    let mut in_outage = cured();
+    assert_eq!(in_outage.hang("b1").after(60).probes(), ["b1", "b2"]);
+
+    let mut corrected = cured();
+    assert_eq!(corrected.write("newer").release().current.hold, None);
+}
+
+#[test]
+fn the_verdict_of_another_workload_leaves_the_new_pods_their_content() {
+    let mut web = Web::new(&one_step());
+    web.with_worker().after(200).write("new").create("b1");
+    web.start("b1", 2).serve("b1").after(1).after(25);
+    assert!(web.canaries().contains(&"x1"));
+    assert!(web.apply("x1", 2).after(1).crash("x1").is_rolled_back());
+    web.start("b2", 2).after(100);
+    assert!(web.is_rolled_back() && web.probes().is_empty());
+    assert_eq!(web.release().current.needs.as_ref().unwrap().revision, 2);
+    assert_eq!(web.crash("b1").probes(), ["b1"]);
+}
+
+#[test]
+fn an_outage_during_a_release_fails_no_tool_before_the_deadline() {
+    let waits = |web: &Web| {
+        let rollout = crate::decide::rollout_of(&web.spec);
+        releases::waits_for_end_of_outage(&web.head, &rollout, &web.inputs)
+    };
+    let mut web = Web::in_release();
+    web.after(5)
+        .hang("a1")
+        .hang("a2")
+        .hang("b1")
+        .crash("b1")
+        .after(20);
+    assert!(web.is_rolled_back() && waits(&web));
+    assert_eq!(web.release().current.needs.as_ref().unwrap().revision, 2);
+    assert!(!waits(web.after(600)));
+
+    let mut bad = Web::in_release();
+    assert!(bad.crash("b1").is_rolled_back() && !waits(&bad));
+}
+
 #[test]
 fn serving_new_pods_keep_the_content_of_their_release() {
     let mut superseded = Web::in_release();
@@ -642,6 +772,16 @@ fn the_order_of_pod_specs_changes_only_with_a_rollback() {
     assert_eq!(newest(Web::in_release().after(15).create("a3")), "b");
     assert_eq!(newest(Web::in_release().delete("b1").after(15)), "a");
     assert_eq!(newest(Web::in_release().after(25).write("old")), "a");
+
+    let mut immediate = Web::new(&json!({}));
+    immediate
+        .write("new")
+        .create("b1")
+        .start("b1", 2)
+        .serve("b1")
+        .after(15);
+    assert_eq!(newest(immediate.write("old").after(1)), "b");
+    assert_eq!(newest(immediate.create("a3")), "a");
 
     let mut member = Web::in_release();
     member.delete("b1").inputs.has_lost_pods = true;

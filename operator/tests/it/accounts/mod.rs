@@ -1,6 +1,7 @@
 //! What the owner of a sidecar's config is told.
 
 mod independent;
+mod releases;
 mod sharing;
 mod states;
 mod story;

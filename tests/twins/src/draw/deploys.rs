@@ -94,7 +94,8 @@ fn sequel(dice: &Dice, deploy: Deploy) -> Vec<Step> {
     let is_good = deploy.flaw.is_none();
     let ends_by_itself = is_good || deploy.keys == KeyChange::Same;
     let rotation = after(soon, Event::Rotation { early_seconds: 0 });
-    let sequels: [(u64, &[Step]); 8] = [
+    let outage = Event::Outage { seconds: 35 };
+    let sequels: [(u64, &[Step]); 10] = [
         (only_if(ends_by_itself, 6), &[]),
         (
             only_if(ends_by_itself, 2),
@@ -106,6 +107,8 @@ fn sequel(dice: &Dice, deploy: Deploy) -> Vec<Step> {
         (only_if(is_good, 1), &[after(soon, Event::GoodChange)]),
         (only_if(is_good, 1), &[rotation, at_rest(Event::Revocation)]),
         (only_if(is_good, 1), &[after(soon, Event::Drain)]),
+        (only_if(is_good, 1), &[after(soon, outage)]),
+        (only_if(is_good, 1), &[at_rest(outage)]),
     ];
     dice.weighted(&sequels).to_vec()
 }
@@ -121,7 +124,7 @@ mod tests {
         let seeds = (FIRST_SEED..).take(150);
         let all: String = seeds.map(|seed| scenario(seed).to_string()).collect();
         let words = "Same;Added;Renamed;Some(Crash);is_template_first: true;gap_seconds: 12;\
-            Recreate;StatefulSet;Immediate;Quorum;TakeBack;OperatorStop;Rotation;Drain";
+            Recreate;StatefulSet;Immediate;Quorum;TakeBack;OperatorStop;Rotation;Drain;Outage";
         for word in words.split(';') {
             assert!(all.contains(word), "{word}");
         }

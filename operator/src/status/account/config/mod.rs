@@ -28,6 +28,7 @@ use super::{
     history::revision_of,
 };
 use crate::{
+    Reason,
     decide::{
         ApplyOutcome, Desired,
         facts::{Progress, RolloutInputs, rollout_of},
@@ -137,7 +138,8 @@ impl Facts<'_> {
         };
         let of_release = self
             .head()
-            .and_then(|head| releases::next_step(self.config, head));
+            .filter(|_| self.conditions.reason != Reason::RolloutProgressing)
+            .and_then(|head| releases::next_step(self.config, head, self.inputs));
         let next = of_release.or(next);
         builder.finish(Account {
             serving: outputs::serving(self, readers.len())
