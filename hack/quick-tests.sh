@@ -10,7 +10,7 @@ left_out=(
   # The guides take long, and the health checks need Lua.
   readme:: first_hour:: health_checks::
   # Random searches.
-  _histories:: rollout_simulation:: replay::noise:: counters_stay_exact_while_members_change
+  _histories:: replay::noise:: counters_stay_exact_while_members_change
   redlock_never_has_two_holders beyond_the_drift_limit
   # Crowds and large inputs, which need optimized libraries.
   crowds:: takeover:: tenants:: hostile:: queue::consumers:: costly_configs 100_000_keys

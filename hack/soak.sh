@@ -24,7 +24,6 @@ soak() { # VARIABLE=VALUE PACKAGE TEST… [-TEST]: the last one not
 }
 soak PROPTEST_CASES=25600 quorate-resolve properties::
 soak PROPTEST_CASES=5000 quorate-resolve readers::
-soak PROPTEST_CASES=200000 quorate-operator rollout_simulation::
 soak PROPTEST_CASES=20000 quorate-coordination lock_histories:: lock_state:: queue:: -relayed_
 soak PROPTEST_CASES=400 quorate-coordination relayed_renewals
 soak MODEL_DEPTH=16 quorate-models lock::no_two_clients
