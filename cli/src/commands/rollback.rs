@@ -60,6 +60,20 @@ async fn pin(target: ConfigTarget<'_>, seen: DistributedConfig, options: &Rollba
             cluster.namespace
         ));
     }
+    let account = seen
+        .status
+        .as_ref()
+        .and_then(|status| status.account.as_ref());
+    if let Some(way_back) = account.and_then(|account| account.way_back.as_ref())
+        && change.changed
+    {
+        note(&format!(
+            "warning: the last change came with a new pod spec, which may fail on the files of \
+             revision {revision}; if it does, run `kubectl quorate unpin {name} -n {}`, and {}",
+            cluster.namespace,
+            printable(way_back)
+        ));
+    }
     if config.spec.suspend {
         note("spec.suspend is true: nothing is published until it is removed");
     }

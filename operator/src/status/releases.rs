@@ -98,18 +98,7 @@ pub(super) fn next_step(
         ),
         None => return None,
     };
-    let annotations = config.annotations();
-    let way_back = match annotations.get("meta.helm.sh/release-name") {
-        Some(release) if !config.labels().contains_key("helm.toolkit.fluxcd.io/name") => {
-            let namespace = annotations.get("meta.helm.sh/release-namespace").cloned();
-            let namespace = namespace.or_else(|| config.namespace()).unwrap_or_default();
-            format!(
-                "with `helm rollback {release:.53} -n {namespace:.63}`, which after several failed \
-                 upgrades needs the last good revision of `helm history`"
-            )
-        }
-        _ => "by reverting their commit, or by applying the previous manifests".to_owned(),
-    };
+    let way_back = tool_of(config);
     let was_only_unready = (state.rolled_back.iter())
         .any(|rollback| state.rollback_cause(rollback) == RollbackCause::Unready);
     let mut contents = (state.health.releases.values()).filter_map(|of| of.content.as_ref());
@@ -122,6 +111,32 @@ pub(super) fn next_step(
         "{outage}correct the release of {workloads}, whose new pods {doubt}, or roll back its pod \
          spec and its files together {way_back}"
     ))
+}
+
+/// How to roll back the published content together with the pod spec that it came with, if it did.
+pub(super) fn way_back(config: &DistributedConfig, head: &Head) -> Option<String> {
+    (head.rollout_state.comes_with_release(&head.hash)).then(|| {
+        format!(
+            "roll back the pod spec and its files together {}",
+            tool_of(config)
+        )
+    })
+}
+
+/// The end of a sentence that says how the config's deploy tool rolls a release back.
+fn tool_of(config: &DistributedConfig) -> String {
+    let annotations = config.annotations();
+    match annotations.get("meta.helm.sh/release-name") {
+        Some(release) if !config.labels().contains_key("helm.toolkit.fluxcd.io/name") => {
+            let namespace = annotations.get("meta.helm.sh/release-namespace").cloned();
+            let namespace = namespace.or_else(|| config.namespace()).unwrap_or_default();
+            format!(
+                "with `helm rollback {release:.53} -n {namespace:.63}`, which after several failed \
+                 upgrades needs the last good revision of `helm history`"
+            )
+        }
+        _ => "by reverting their commit, or by applying the previous manifests".to_owned(),
+    }
 }
 
 /// What the releases wait for, and which of their old pods keep older files. `is_withheld` says

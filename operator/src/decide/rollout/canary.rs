@@ -455,9 +455,13 @@ impl RunningStep<'_> {
             return (RolloutOutcome::Wait, progress);
         }
         if mode != active.mode {
-            progress.message = format!(
-                "{step_name}: choosing other canary pods: the former ones ended or are stale"
-            );
+            progress.message = if was_shown {
+                format!(
+                    "{step_name}: choosing other canary pods: the former ones ended or are stale"
+                )
+            } else {
+                format!("{step_name}: choosing its canary pods")
+            };
             // If the candidate kills its pods, a new deadline for each choice would let it spread
             // from pod to pod. So the step's time runs on once any pod has had the candidate.
             let since = if was_shown { active.since } else { inputs.now };
@@ -469,8 +473,13 @@ impl RunningStep<'_> {
             return (RolloutOutcome::Update(next), progress);
         }
         progress.is_held = self.is_held();
+        let is_of_release =
+            (self.choice.head.rollout_state).comes_with_release(&active.proposal.hash);
         progress.message = match &self.aftermath {
             Some(aftermath) => format!("{step_name}: {aftermath}"),
+            None if is_of_release && !rules.is_targeted() => {
+                format!("{step_name}: waiting for a pod of the new version")
+            }
             None => format!(
                 "{step_name}: no pod{wanted} reports that it follows the published Secret, so none can run it"
             ),

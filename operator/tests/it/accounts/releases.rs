@@ -99,3 +99,15 @@ async fn a_release_that_can_use_no_files_names_the_way_back_of_its_tool() {
         assert!(!story.account().next.unwrap_or_default().contains(expected));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn content_that_came_with_a_release_names_the_way_back_of_both() {
+    let story = deployment().await;
+    story.set(json!({"rollout": {}})).await;
+    story.size(30).await;
+    story.follow().await;
+    assert_eq!(story.account().way_back, None);
+    start_new_pod(&story).await;
+    let way_back = story.account().way_back.unwrap();
+    assert!(way_back.contains("pod spec and its files"), "{way_back}");
+}

@@ -159,6 +159,7 @@ impl Facts<'_> {
                 history
             },
             pin,
+            way_back: (self.head()).and_then(|head| releases::way_back(self.config, head)),
             users: users::count(self).map(Box::new),
             uses: uses::files(self, &reading, &readers),
             ..builder.begin(subject)

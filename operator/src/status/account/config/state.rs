@@ -62,7 +62,12 @@ pub(super) fn read(
         Reason::RolloutPaused => tried(State::Waiting, "", Some(Advice::Resume)),
         Reason::RolloutStarved => tried(State::Trying, cause, Some(Advice::LetRolloutsEnd)),
         Reason::RolloutProgressing if facts.snapshot.is_active() => {
+            // The first pod of a release has no files yet when its step begins.
+            let state = &head.rollout_state;
+            let expects_pods = (state.rollout.iter())
+                .any(|active| state.comes_with_release(&active.proposal.hash));
             let lacks_pods = !facts.is_baking()
+                && !expects_pods
                 && facts
                     .progress
                     .is_some_and(|of| of.total == 0 && !of.awaits_release);
