@@ -296,7 +296,7 @@ fn an_undo_that_cannot_help_names_what_can() {
     for (state, instead) in [
         (
             "halted",
-            "To take it back, run `helm rollback web 1 -n shop`.",
+            "To roll it back, run `helm rollback web 1 -n shop`.",
         ),
         ("halted-in-an-outage", "`helm rollback web 1 -n shop`"),
         ("held", "`kubectl quorate allow deployment/web -n shop`"),

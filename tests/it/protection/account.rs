@@ -88,7 +88,7 @@ async fn a_halted_release_is_told_by_its_variable_before_and_after_the_rollback(
             &env,
             command,
             3,
-            "To take it back, run `kubectl rollout undo",
+            "To roll it back, run `kubectl rollout undo",
         );
     }
     assert_eq!(env.get("dcfg", CONFIG)["metadata"]["annotations"], before);
