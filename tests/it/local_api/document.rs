@@ -38,6 +38,7 @@ async fn run(task: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`make soak` runs it, since it is a random search of several minutes"]
 async fn schemathesis_finds_no_failure() {
     run("fuzz").await;
 }
