@@ -113,9 +113,7 @@ spec:
                 minLength: 1
                 type: string
               proposal:
-                description: |-
-                  The uid of the Secret that the revision was read from: a candidate, or the published Secret
-                  (head).
+                description: 'The uid of the Secret that the revision was read from: a candidate, or the published Secret.'
                 maxLength: 64
                 type: string
               refusedBy:

@@ -68,8 +68,7 @@ pub struct ConfigReplicaSpec {
     #[schemars(length(max = 80))]
     pub hash: Option<String>,
 
-    /// The uid of the Secret that the revision was read from: a candidate, or the published Secret
-    /// (head).
+    /// The uid of the Secret that the revision was read from: a candidate, or the published Secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub proposal: Option<String>,

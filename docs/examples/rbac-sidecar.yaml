@@ -1,5 +1,5 @@
 # The rights of the sidecars of config web, as spec.access grants them: reading the published Secret
-# (head) and the candidate, but no other Secret, and writing their reports.
+# and the candidate, but no other Secret, and writing their reports.
 # Apply it to the config's namespace. The pods run as service account web.
 apiVersion: v1
 kind: ServiceAccount

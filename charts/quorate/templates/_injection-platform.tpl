@@ -23,6 +23,6 @@
     !(variables.settings['startup'] in ['probe', 'hook']) ? 'quorate.io/startup must be probe or hook' : '',
 
     variables.isWindows ? 'pods on Windows are not supported: remove the label quorate.io/inject, and mount the published Secret'
-    + ' (head) CONFIG.quorate as a volume' : ''
+    + ' CONFIG.quorate as a volume' : ''
     ]).filter(problem, problem != '')
 {{- end }}

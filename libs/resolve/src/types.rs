@@ -129,7 +129,7 @@ impl Overrides<'_> {
         let found = match (self.types, converted) {
             (Some(Types::Auto), Some(converted)) => return *new = converted,
             (Some(Types::Auto), None) if !self.has_schema => invalid(format!(
-                "the string overrides a {name}, but is none as JSON writes them; correct it, or set the layer's `types: Keep`"
+                "the string overrides a {name}, but cannot be read as a JSON {name}; correct it, or set the layer's `types: Keep`"
             )),
             (Some(_), _) => return,
             (None, _) => warning(format!(

@@ -161,9 +161,8 @@ pub(super) fn notes(
     for (workload, release) in &state.health.releases {
         let pods = || inputs.pods.iter().filter(|pod| !pod.terminating);
         let is_waiting = |pod: &Pod| is_new(pod, workload, release) && !pod.ready;
-        if let Some(obstacle) =
-            obstacle.filter(|_| release.since.is_some() && pods().any(is_waiting))
-        {
+        let lacks_content = release.since.is_some() && release.current.needs.is_none();
+        if let Some(obstacle) = obstacle.filter(|_| lacks_content && pods().any(is_waiting)) {
             notes.push(format!(
                 "the release of {workload} may be waiting for this change: its new pods are not \
                  ready, and start on the earlier files until {obstacle}"
