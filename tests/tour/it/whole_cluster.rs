@@ -151,6 +151,6 @@ async fn a_label_a_night_and_an_uninstallation() {
     run(
         shell,
         &format!("helm uninstall quorate -n quorate-system; {status} || echo exit $?"),
-        &["account is stale", "exit 4"],
+        &["status is stale", "exit 4"],
     );
 }
