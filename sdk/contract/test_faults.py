@@ -87,7 +87,8 @@ class Faults(Case):
         lasting.append(self.hold(healthy, "lock-asyncio", "blocked", "lead", "blocking"))
         lasting.append(self.hold(healthy, "lock-go", "cancelled", "wind-down"))
         lasting[-1].program.process.terminate()
-        self.assertEqual([name for name, successor in steps.items() if successor.done()], [])
+        for holder in (*losing, control, suspended, paused, parent):
+            self.assertFalse(steps[holder.name].done(), (steps[holder.name], holder))
         losing += [contested(healthy, kind, "slow") for kind in TIME_LIMITED]
 
         second = int(os.environ["SECOND_PID"])

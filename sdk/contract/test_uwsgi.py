@@ -79,6 +79,8 @@ class Uwsgi(Case):
 
     def test_a_replaced_worker_begins_with_the_newest_revision(self) -> None:
         server = self.serve("--master", "--enable-threads")
+        # The workers may die before they answer, which is a refusal if no other subscriber is left.
+        self.drive(self.pod.url, "main", "watch", "web").expect("config")
         newest = publish()
         for pid in server.expect(f"config {newest}", 2):
             os.kill(int(pid), signal.SIGKILL)

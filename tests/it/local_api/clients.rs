@@ -13,13 +13,33 @@ use super::has;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_and_examples_keep_their_contract() {
+    let modules = [
+        "java",
+        "locks",
+        "operations",
+        "python",
+        "races",
+        "services",
+        "uwsgi",
+    ];
+    passes_in_a_cluster(&modules, 1).await;
+}
+
+/// Holders rightly stop when a renewal takes several seconds, as it does beside ten other tests.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "its leases need a responsive machine, so `.ci/run` runs it after the other tests"]
+async fn holders_stop_before_their_successors_begin() {
+    // Stopping the second API server cuts off the sidecars that use it.
+    passes_in_a_cluster(&["faults"], 2).await;
+}
+
+async fn passes_in_a_cluster(modules: &[&str], api_servers: usize) {
     if !has("node") || !has("javac") {
         // This installs both.
         tools::built("tests/interop/readers/build.sh", &[]).unwrap();
     }
-    // Stopping the second API server cuts off the sidecars that use it.
     let options = Options {
-        api_servers: 2,
+        api_servers,
         ..Options::default()
     };
     let cluster = Cluster::with(options).await.unwrap();
@@ -28,16 +48,12 @@ async fn clients_and_examples_keep_their_contract() {
     let operator = programs::operator(&kubeconfig, &[], &log).await.unwrap();
     operator.ready().await.unwrap();
     let packages = tools::built("sdk/contract/build.sh", &[]).unwrap();
-    let mut command = contract(&[
-        "faults",
-        "java",
-        "locks",
-        "operations",
-        "python",
-        "races",
-        "services",
-        "uwsgi",
-    ]);
+    let mut command = contract(modules);
+    if let Some(second) = cluster.api_servers.get(1) {
+        command
+            .env("SECOND_KUBECONFIG", cluster.kubeconfig(1))
+            .env("SECOND_PID", second.pid().to_string());
+    }
     command
         .env(
             "PYTHONPATH",
@@ -46,8 +62,6 @@ async fn clients_and_examples_keep_their_contract() {
         .env("UWSGI", tools::debian("uwsgi_python3").unwrap())
         .env("KUBECTL", cluster.kubectl_path())
         .env("KUBECONFIG", kubeconfig)
-        .env("SECOND_KUBECONFIG", cluster.kubeconfig(1))
-        .env("SECOND_PID", cluster.api_servers[1].pid().to_string())
         .env("SIDECAR", programs::path_of("quorate-sidecar").unwrap());
     passes(command).await;
 }
