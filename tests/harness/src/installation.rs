@@ -90,14 +90,21 @@ pub async fn on(options: Options) -> Result<Cluster> {
     let installed = helm(&cluster, &["install", "--create-namespace", "--wait"]);
     installed.inspect_err(|_| cluster.print_logs())?;
     Helm::new(Some(&cluster.kubeconfig(0)))?.run(&["test", "quorate", "-n", SYSTEM])?;
-    // The API server applies new policies with a delay.
+    until_it_injects(&cluster).await?;
+    until_it_protects(&cluster).await?;
+    Ok(cluster)
+}
+
+/// Waits until new pods get a sidecar. The API server applies new policies with a delay.
+///
+/// # Errors
+/// When a new pod gets no sidecar in time.
+pub async fn until_it_injects(cluster: &Cluster) -> Result<()> {
     let labels = json!({"quorate.io/inject": "true"});
     let probe = pod(
         &json!({"name": "probe", "labels": labels, "annotations": {"quorate.io/config": "web"}}),
     );
-    until_admission_adds(&cluster, &probe, "quorate-sidecar").await?;
-    until_it_protects(&cluster).await?;
-    Ok(cluster)
+    until_admission_adds(cluster, &probe, "quorate-sidecar").await
 }
 
 /// Waits until the operator's webhook stamps workloads. It fails open, so nothing else shows that

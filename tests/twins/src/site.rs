@@ -15,7 +15,7 @@ use quorate_harness::{
     Cluster,
     cluster::{self, Options},
     helm::{Helm, chart},
-    installation::{SYSTEM, until_it_protects},
+    installation::{SYSTEM, until_it_injects, until_it_protects},
     ports,
     process::Process,
 };
@@ -112,6 +112,7 @@ impl Site {
         let process = launch.start()?;
         let protects = until_it_protects(&cluster).await;
         protects.with_context(|| process.output())?;
+        until_it_injects(&cluster).await?;
         let client = cluster.client().await?;
         Ok(Self {
             feed: Feed::start(&client),

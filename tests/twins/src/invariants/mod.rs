@@ -8,7 +8,7 @@ mod sources;
 #[cfg(test)]
 pub mod tests;
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use crate::{
     history::{History, Moment, Occurrence, PodView, Timeline},
@@ -247,6 +247,22 @@ impl<'a> End<'a> {
         !lags && self.violations().is_empty()
     }
 
+    /// Whether the same pods are down as in the twin, and all others have good, newest content. A
+    /// StatefulSet does not replace a pod of a bad release that is down, even after a rollback.
+    fn is_stuck_like_twin(&self) -> bool {
+        let failing = |twin: &Moment| -> BTreeSet<_> {
+            let down = twin.live_pods().filter(|pod| !pod.serves());
+            down.map(|pod| (pod.name.clone(), pod.image.clone()))
+                .collect()
+        };
+        let is_down_or_current = |pod: &PodView| !pod.serves() || pod.content == Some(self.newest);
+        self.scenario.has_deploy()
+            && self.newest.flaw.is_none()
+            && self.protected.live_pods().all(is_down_or_current)
+            && !failing(self.plain).is_empty()
+            && failing(self.protected) == failing(self.plain)
+    }
+
     fn violations(&self) -> Vec<Violation> {
         let (protected, status) = (self.protected, &self.protected.status);
         let is_down = is_down(self.scenario, protected);
@@ -258,7 +274,7 @@ impl<'a> End<'a> {
         let stays_down = is_down && self.is_rid_of_flaws(self.plain);
         let has_config = self.scenario.config.is_some();
         let is_lost = if has_config {
-            self.newest.flaw.is_none() && !has_arrived
+            self.newest.flaw.is_none() && !has_arrived && !self.is_stuck_like_twin()
         } else {
             is_twin_well && !has_arrived && !status.names_a_wait()
         };
@@ -290,7 +306,10 @@ impl<'a> End<'a> {
                 is_twin_well && has_arrived && status.is_baking && !awaits_a_pod,
                 Violation::BakeNeverEnds,
             ),
-            (has_flaw, Violation::BadChangeStays),
+            (
+                has_flaw && !self.is_stuck_like_twin(),
+                Violation::BadChangeStays,
+            ),
             (status.is_green() && is_down, Violation::GreenWithoutPods),
             (
                 status.is_rolled_back() && (has_newest || has_flaw),

@@ -220,6 +220,19 @@ fn a_good_change_arrives_or_names_its_wait() {
 }
 
 #[test]
+fn a_deploy_is_not_lost_if_the_same_pod_blocks_its_twin() {
+    let deploy = draw::scenario(20_000_008_053);
+    let is_lost = |own, twins| {
+        let [protected, plain] =
+            [own, twins].map(|pod| [moment(0, &[(Ready, GOOD), (Ready, GOOD), pod], "")]);
+        violations(&deploy, &history(GOOD, &protected, &plain)).contains(&Violation::GoodChangeLost)
+    };
+    assert!(!is_lost((Crashed, GOOD), (Crashed, GOOD)));
+    assert!(is_lost((Ready, OLD), (Crashed, GOOD)));
+    assert!(is_lost((Crashed, GOOD), (Ready, GOOD)));
+}
+
+#[test]
 fn a_bake_ends_beside_a_pending_pod() {
     let mut end = moment(0, &[(Ready, GOOD), (Pending, GOOD)], "RolloutProgressing");
     assert_eq!(at_end(GOOD, end.clone()), []);
