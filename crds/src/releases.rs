@@ -39,6 +39,10 @@ pub struct Release {
     /// The content that came with the newest pod spec.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content: Option<ReleaseContent>,
+    /// Since when the pods of a StatefulSet have their earlier files back, so that its controller
+    /// can create the first pod of a release, if there is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub awaited_since: Option<Timestamp>,
 }
 
 /// A pod spec, and the files that its pods have in place of the published ones.

@@ -41,6 +41,9 @@ pub fn with_releases(
         let has_waited = rollout_of(&config.spec).strategy == Strategy::Canary;
         !has_waited && !is_announced && may_get_new_judges(head, inputs)
     };
+    let releases = head.rollout_state.health.releases.iter();
+    let blocked = releases.filter(|(_, release)| release.awaited_since.is_some());
+    let blocked = name_list(blocked.map(|(workload, _)| workload.as_str()));
     match conditions.reason {
         Reason::RolledBack if is_open() => reconciling(
             Reason::RolloutProgressing,
@@ -53,6 +56,12 @@ pub fn with_releases(
                 "the old pods fail too, so the trial waits until the pods are healthy".to_owned(),
             )
         }
+        Reason::Published | Reason::PodsFailing if !blocked.is_empty() => reconciling(
+            Reason::RolloutProgressing,
+            format!(
+                "the pods of {blocked} went down with it, and have their earlier files for about two minutes, in case a new version follows"
+            ),
+        ),
         Reason::Published if conditions.ready == Some(true) && keeps_other_files() => {
             ConditionSet {
                 ready: Some(false),
@@ -90,19 +99,19 @@ pub(super) fn next_step(
             .filter(|names| !names.is_empty())
     };
     let is_rolled_back = state.rolled_back.is_some();
-    let (workloads, doubt) = match in_stage(ReleaseStage::Stranded) {
-        Some(workloads) => (workloads, "fail on the old files too"),
-        None if is_rolled_back => (
-            in_stage(ReleaseStage::Probing)?,
-            "have not started on the old files",
-        ),
-        None => return None,
-    };
-    let way_back = tool_of(config);
     let was_only_unready = (state.rolled_back.iter())
         .any(|rollback| state.rollback_cause(rollback) == RollbackCause::Unready);
     let mut contents = (state.health.releases.values()).filter_map(|of| of.content.as_ref());
-    let outage = if was_only_unready && contents.all(|content| !content.is_retried) {
+    let may_be_outage = was_only_unready && contents.all(|content| !content.is_retried);
+    let unproven = "have not started on the old files";
+    let (workloads, doubt) = match in_stage(ReleaseStage::Stranded) {
+        Some(workloads) if may_be_outage => (workloads, unproven),
+        Some(workloads) => (workloads, "fail on the old files too"),
+        None if is_rolled_back => (in_stage(ReleaseStage::Probing)?, unproven),
+        None => return None,
+    };
+    let way_back = tool_of(config);
+    let outage = if may_be_outage {
         "look for an outage, after which the change returns by itself; otherwise "
     } else {
         ""

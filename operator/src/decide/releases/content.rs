@@ -8,8 +8,9 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ContentStanding, DistributedConfigSpec, OnChange, Release, ReleaseContent, ReleaseStage,
-    Releases, ReplicaState, RollbackCause, RolledBack, RolloutState, Strategy, head::Head,
+    ContentStanding, DistributedConfigSpec, OnChange, RejectedParts, Release, ReleaseContent,
+    ReleaseStage, Releases, ReplicaState, RollbackCause, RolledBack, RolloutState, Strategy,
+    head::Head,
 };
 
 use super::Step;
@@ -90,6 +91,9 @@ impl<'a> Step<'a> {
                 Standing::Rejected(rollback) => {
                     self.take_rejected(release, (desired, rollback), replaced, state);
                 }
+            }
+            if desired.is_rotation && !self.context.spec.suspend {
+                self.take_edit_behind_rotation(release, replaced, state);
             }
         }
         let active = state.rollout.as_ref();
@@ -259,6 +263,59 @@ impl<'a> Step<'a> {
                 ..trial(&desired.hash, before.highest.max(self.head.revision))
             });
         }
+    }
+
+    /// While an edit is rejected, a new password goes out with the old files. The new pods may be
+    /// the only ones left, and cannot start on those, so neither would ever pass. An edit that only
+    /// the predecessors have rejected therefore returns at once.
+    fn take_edit_behind_rotation(
+        self,
+        release: &mut Release,
+        replaced: &BTreeSet<String>,
+        state: &mut RolloutState,
+    ) {
+        if release
+            .stage()
+            .is_some_and(|stage| stage != ReleaseStage::Over)
+        {
+            return;
+        }
+        let before = &self.head.rollout_state;
+        let record_of =
+            |parts: &RejectedParts| rejected::of_revision(before, parts.rollback.revision);
+        let mut records = before.health.rejected_parts.iter().filter_map(record_of);
+        // Only independent values are offered again.
+        let Some(edit) = records.find(|record| record.offered_since.is_none()) else {
+            return;
+        };
+        let rollback = &edit.rollback;
+        let written_at = self.written_at(rollback.revision).unwrap_or(rollback.at);
+        let is_due = !edit.judges.is_empty()
+            && edit.judges.is_subset(replaced)
+            && edit.cause != Some(RollbackCause::Aborted)
+            && (Self::came_with(release, written_at) || self.cannot_start(release));
+        if !is_due {
+            return;
+        }
+        give_another_try(state, self.head, rollback);
+        // Whatever the new pods have rejected, they lacked the edit.
+        let still_stands = |parts: &&RejectedParts| {
+            parts.rollback.revision != rollback.revision
+                && record_of(parts)
+                    .is_none_or(|record| !record.judges.contains(&release.current.digest))
+        };
+        state.health.rejected_parts = before
+            .health
+            .rejected_parts
+            .iter()
+            .filter(still_stands)
+            .cloned()
+            .collect();
+        release.content = Some(ReleaseContent {
+            stage: ReleaseStage::Yielding,
+            harms_predecessors: true,
+            ..trial(&rollback.hash, before.highest.max(self.head.revision))
+        });
     }
 }
 

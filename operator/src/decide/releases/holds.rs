@@ -2,7 +2,8 @@
 //!
 //! A Canary has tried the content of a release on the new pods alone, so the old pods keep their
 //! files. Under the other strategies, they get them back if they fail. Guarantees that a hold never
-//! brings back an older Secret, and never keeps a later one from the old pods.
+//! brings back an older Secret. It keeps a later one only from old pods that have failed on the
+//! content around it, and only while they are being replaced.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ use quorate_crds::{
 use super::Step;
 use crate::{
     decide::{
-        facts::{Action, DecisionInput, RestoreReason, RolloutInputs, rollout_of},
+        facts::{Action, DecisionInput, RestoreReason, RolloutInputs, Times, rollout_of},
         pods::{Baseline, Exposure},
         verdict::archive::archived_as,
     },
@@ -154,6 +155,19 @@ pub(super) fn note_secrets(state: &mut RolloutState, context: &DecisionInput<'_>
     }
 }
 
+/// The first revision that is known to have the present Secrets.
+pub(super) fn secrets_since(state: &RolloutState, head: &Head) -> i64 {
+    (state.health.secrets.as_ref()).map_or(head.revision, |of| of.since)
+}
+
+/// Whether the new pods keep content that is not the published one, and is not on trial.
+pub(super) fn has_own_files(release: &Release) -> bool {
+    matches!(
+        release.stage(),
+        Some(ReleaseStage::Probing | ReleaseStage::Stranded | ReleaseStage::Yielding)
+    )
+}
+
 impl Step<'_> {
     /// Gives failing predecessors their old files back, and ends the holds that are outdated.
     pub(super) fn review_holds(self, release: &mut Release, state: &RolloutState) {
@@ -161,16 +175,13 @@ impl Step<'_> {
         let is_desired = (self.context.desired.iter())
             .any(|of| of.is_known_as(&head.hash, head.inputs.as_ref()));
         let is_published = (release.content.iter()).any(|content| content.hash == head.hash);
-        let secrets_since = state
-            .health
-            .secrets
-            .as_ref()
-            .map_or(head.revision, |of| of.since);
+        let secrets_since = secrets_since(state, head);
         for spec in &mut release.predecessors {
             let may_fall_back = stage == Some(ReleaseStage::Trying) && is_published && is_desired;
             if may_fall_back
                 && spec.hold.is_none()
                 && let Some(revision) = self.earlier_revision()
+                && revision >= secrets_since
                 && (self.pods(|template| spec.has(template)).into_iter())
                     .any(|(exposure, report)| fails_with(head, exposure, report))
             {
@@ -178,18 +189,34 @@ impl Step<'_> {
                     revision,
                     secrets_of: revision,
                 });
+                if let Some(content) = &mut release.content {
+                    content.harms_predecessors = true;
+                }
             }
-            spec.hold.take_if(|hold| hold.secrets_of < secrets_since);
+        }
+        // A new password is of no use to a pod that fails on the files around it, and a member that
+        // is down would stop its StatefulSet from replacing it.
+        let would_fail = (release.content.iter()).any(|content| content.harms_predecessors);
+        let are_spared = would_fail && self.is_progressing(release);
+        for spec in &mut release.predecessors {
+            spec.hold
+                .take_if(|hold| hold.secrets_of < secrets_since && !are_spared);
             spec.keeps.retain(|revision| *revision >= secrets_since);
         }
         // `kubectl rollout undo` brings back the pod spec alone, which then gets the present files.
-        let has_own_files = matches!(
-            stage,
-            Some(ReleaseStage::Probing | ReleaseStage::Stranded | ReleaseStage::Yielding)
-        );
-        if is_desired && !has_own_files && state.rollout.is_none() {
+        if is_desired && !has_own_files(release) && state.rollout.is_none() {
             release.current.follow_published();
         }
+    }
+
+    /// Whether the workload has lately created a pod of its newest pod spec.
+    fn is_progressing(self, release: &Release) -> bool {
+        let inputs = self.context.inputs;
+        inputs.templates().any(|pod| {
+            pod.workload == self.workload
+                && release.current.has(&pod.hash)
+                && inputs.now.as_second() - pod.created_at < Times::RELEASE_LEAD
+        })
     }
 
     /// The revision that the pods had before the published content.

@@ -11,9 +11,11 @@
 //! 4. If the content is rolled back, `way_back` tries the old files on one new pod before the
 //!    others lose theirs.
 //!
-//! `unknown_specs` covers the pods that tell no pod spec. A protected workload needs none of this,
-//! since each of its pods has its own copies.
+//! `unknown_specs` covers the pods that tell no pod spec, and `blocked_members` a StatefulSet that
+//! cannot create its first new pod. A protected workload needs none of this, since each of its pods
+//! has its own copies.
 
+mod blocked_members;
 mod content;
 pub mod holds;
 mod order;
@@ -58,8 +60,10 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
             step.follow_pin(release);
         } else {
             step.follow_content(release, &replaced, &mut state);
-            step.find_way_back(release, &mut state);
-            step.review_holds(release, &state);
+            if !step.await_release(release, &mut state) {
+                step.find_way_back(release, &mut state);
+                step.review_holds(release, &state);
+            }
         }
     }
     state.health.releases = releases;
@@ -103,7 +107,7 @@ impl<'a> Step<'a> {
     /// A person has chosen the content of all pods.
     fn follow_pin(self, release: &mut Release) {
         if self.head.is_pinned(self.context.spec) || release.content.is_some() {
-            release.content = None;
+            (release.content, release.awaited_since) = (None, None);
             release.current.follow_published();
             (release.predecessors.iter_mut())
                 .for_each(quorate_crds::PodSpecFiles::follow_published);
@@ -134,7 +138,7 @@ pub fn last_news(head: &Head) -> Option<Timestamp> {
     let state = &head.rollout_state;
     let unsettled = state.health.releases.values().filter(|release| {
         let stage = release.stage();
-        release.since.is_some()
+        release.since.or(release.awaited_since).is_some()
             || matches!(stage, Some(ReleaseStage::Probing | ReleaseStage::Stranded))
     });
     let rolled_back_at = state.rolled_back.as_ref().map(|rollback| rollback.at);

@@ -24,6 +24,9 @@ fn role(pod: &Pod, head: &Head) -> Option<Role> {
     let template = pod.health.template.as_ref()?;
     let release = head.rollout_state.health.releases.get(&template.workload)?;
     release.spec_of(&template.hash)?;
+    if release.awaited_since.is_some() && head.rollout_state.rollout.is_none() {
+        return Some(Role::Replaced);
+    }
     match (release.stage()?, release.current.has(&template.hash)) {
         (ReleaseStage::Trying, true) => Some(Role::New),
         (ReleaseStage::Trying, false) => Some(Role::Replaced),

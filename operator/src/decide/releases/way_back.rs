@@ -195,7 +195,7 @@ impl Step<'_> {
     }
 
     /// An outage makes pods fail on any files. So if all recover with the content of their release,
-    /// that content gets one more try. It also does when a password is rotated, because the
+    /// that content gets one more try. It also does whenever a password is rotated, because the
     /// password reaches these pods only together with it.
     fn try_once_more(
         self,
@@ -204,7 +204,7 @@ impl Step<'_> {
         (occasion, state): (Occasion, &mut RolloutState),
     ) {
         use RollbackCause::{Crashed, Deadline, NeverWorked, SharedOutage, Unready};
-        let Some(rollback) = state.rolled_back.clone().filter(|_| !content.is_retried) else {
+        let Some(rollback) = state.rolled_back.clone() else {
             return;
         };
         let pods = self.new_pods(release);
@@ -213,9 +213,13 @@ impl Step<'_> {
             Occasion::Outage
                 | Occasion::OwnFailure(Crashed | Deadline | NeverWorked | SharedOutage | Unready)
         ) && content.stage == ReleaseStage::Stranded
+            && !content.is_retried
             && !pods.is_empty()
             && pods.iter().all(|(pod, _)| pod.is_steady(Times::RECOVERY));
-        let lacks_password = (self.context.desired.iter()).any(|desired| desired.is_rotation);
+        let lacks_password = self.context.desired.iter().any(|desired| {
+            let is_rejected = desired.is_known_as(&rollback.hash, rollback.inputs.as_ref());
+            desired.is_rotation && !(is_rejected && content.is_retried)
+        });
         let may_return = occasion != Occasion::Command && !self.context.spec.suspend;
         if may_return && (have_recovered || lacks_password) {
             give_another_try(state, self.head, &rollback);
@@ -249,7 +253,7 @@ fn runs_on_its_files(exposure: Exposure<'_>, report: &ReplicaReport) -> bool {
 }
 
 /// Whether a pod has had its chance with its files, and is down.
-fn has_failed(exposure: Exposure<'_>) -> bool {
+pub(super) fn has_failed(exposure: Exposure<'_>) -> bool {
     let health = &exposure.pod.health;
     let cannot_start =
         exposure.has_crashed_anew() || exposure.has_started_with_files() && health.crashes() > 1;

@@ -1,12 +1,15 @@
 //! Deploys that change the pod spec and the content together. The tests play the pods, and the
 //! operator decides until it has nothing left to do.
 
-use quorate_crds::{Placement, Release, ReleaseStage, ReplicaState, RolloutMode, pod_id};
+use quorate_crds::{
+    Placement, RejectedParts, Release, ReleaseStage, ReplicaState, RolloutMode, pod_id,
+};
 use serde_json::{Value, from_value, json};
 
 use super::*;
 use crate::{
     decide::releases,
+    gates::GateError,
     store::{
         Refuser, Reload,
         health::{Exit, ExitCause, FirstReady, Incident, PodHealth, PodTemplate},
@@ -582,6 +585,163 @@ fn old_pods_that_fail_get_their_files_back_but_no_older_secret() {
     assert_eq!(held("first", true), Some(1));
     assert_eq!(held("first", false), None);
     assert_eq!(held("second", true), None);
+}
+
+/// Both pods have just crashed on the content `new`, and no pod of another pod spec exists.
+fn after_crashes(rollout: &Value, are_members: bool, secrets: &str) -> Web {
+    let mut web = Web::new(rollout);
+    for name in ["a1", "a2"] {
+        web.pod(name).health.is_member = are_members;
+    }
+    web.desired.secrets = Some(secrets.into());
+    web.write("new").apply("a1", 2).apply("a2", 2);
+    web.crash("a1").crash("a2");
+    web
+}
+
+#[test]
+fn members_that_block_their_controller_get_their_files_back_until_a_release_begins() {
+    let own = |web: &Web| web.release().current.hold.map(|hold| hold.revision);
+    let ungated = json!({});
+    assert_eq!(own(&after_crashes(&ungated, false, "first")), None);
+    assert_eq!(own(&after_crashes(&ungated, true, "second")), None);
+    let blocked = || {
+        let mut web = after_crashes(&ungated, true, "first");
+        assert_eq!((web.published(), own(&web)), ("new", Some(1)));
+        web.apply("a1", 1).apply("a2", 1).after(1);
+        web
+    };
+    let restarted = || {
+        let mut web = blocked();
+        for name in ["a1", "a2"] {
+            web.pod(name).health.start.running_since = Some(web.now());
+        }
+        web
+    };
+    let is_blamed = |web: &Web| web.head.rollout_state.blamed.is_some();
+
+    let mut released = blocked();
+    released.write("newer").serve("a1").serve("a2").after(30);
+    released.delete("a2").create("b1").start("b1", 3).after(200);
+    assert_eq!((released.held(), own(&released)), (Some(1), None));
+    assert!(!is_blamed(&released));
+
+    // The next deploy follows before the release has ended.
+    let mut overtaken = Web::new(&ungated);
+    overtaken
+        .write("new")
+        .create("b1")
+        .start("b1", 2)
+        .serve("b1")
+        .pod("b1")
+        .health
+        .is_member = true;
+    overtaken
+        .after(20)
+        .write("newer")
+        .write("newest")
+        .apply("b1", 4)
+        .crash("b1");
+    assert_eq!(own(&overtaken), Some(2));
+
+    let mut bad = restarted();
+    assert_eq!(own(bad.after(150)), Some(1), "the pods start slowly");
+    assert!(!is_blamed(&bad));
+    assert_eq!(own(bad.serve("a1").serve("a2").after(15)), None);
+    assert!(is_blamed(&bad) && bad.published() == "new");
+
+    assert_eq!(
+        own(blocked().after(40)),
+        None,
+        "the earlier files do not help"
+    );
+    let mut in_outage = blocked();
+    assert_eq!(own(in_outage.crash("a1")), None);
+    assert_eq!(
+        own(in_outage.apply("a1", 2).apply("a2", 2).crash("a1")),
+        None
+    );
+
+    let mut reverted = blocked();
+    assert_eq!(own(reverted.write("old")), None);
+    assert!(!is_blamed(&reverted) && reverted.release().awaited_since.is_none());
+}
+
+#[test]
+fn a_rotation_spares_old_pods_that_fail_on_its_files_while_they_are_being_replaced() {
+    let mut web = Web::new(&json!({}));
+    web.write("new").apply("a1", 2).create("b1").start("b1", 2);
+    assert_eq!(web.serve("b1").crash("a1").held(), Some(1));
+    web.desired.secrets = Some("second".into());
+    assert_eq!(web.write("new, rotated").after(60).held(), Some(1));
+    assert_eq!(web.after(60).held(), None, "the release stands still");
+}
+
+#[test]
+fn an_edit_that_the_old_pods_rejected_does_not_wait_for_a_rotation() {
+    for (pod, returns) in [("b1", true), ("a3", false)] {
+        let mut web = Web::new(&one_step());
+        web.write("new").after(3).refuse(2);
+        let state = &mut web.head.rollout_state;
+        state.health.rejected_parts = vec![RejectedParts {
+            parts: ["edit".to_owned()].into(),
+            beside: BTreeSet::new(),
+            rollback: state.rolled_back.clone().unwrap(),
+        }];
+        web.desired = Desired {
+            is_rotation: true,
+            ..desired(bundle("old, rotated"))
+        };
+        web.delete("a1").delete("a2").create(pod);
+        assert_eq!(
+            web.head.rollout_state.health.rejected_parts.is_empty(),
+            returns
+        );
+        assert_eq!(web.write("new, rotated").starts_on("new, rotated"), returns);
+    }
+}
+
+#[test]
+fn a_gate_that_has_asked_only_the_old_pods_does_not_judge_a_release() {
+    for (pod, counts) in [("b1", false), ("a3", true)] {
+        let gate = json!({"name": "site", "http": {"port": 80}});
+        let mut web = Web::new(&json!({"bakeTime": "20s", "gates": [gate]}));
+        web.write("new").apply("a1", 2).apply("a2", 2).after(1);
+        web.create(pod).start(pod, 2).after(1);
+        let state = web.inputs.gates.entry("site".into()).or_default();
+        state.last = Some((web.inputs.now, Err(GateError::Tls("broken".into()))));
+        state.failures = 1;
+        assert_eq!(web.after(1).is_rolled_back(), counts, "{pod}");
+    }
+}
+
+#[test]
+fn pods_that_keep_rejected_content_get_every_rotated_password() {
+    let mut web = Web::in_release();
+    web.start("b2", 2).after(1).crash("b2");
+    web.apply("b2", 1).after(1).crash("b2");
+    for (password, revision) in [("first", 3), ("second", 5)] {
+        assert_eq!(web.release().stage(), Some(ReleaseStage::Stranded));
+        web.desired = Desired {
+            is_rotation: true,
+            ..desired(bundle(&format!("old, {password}")))
+        };
+        assert_eq!(web.after(0).release().stage(), Some(ReleaseStage::Yielding));
+        web.after(3).apply("a1", revision).apply("a2", revision);
+        assert_eq!(
+            web.after(1).after(25).published(),
+            format!("old, {password}")
+        );
+        let content = format!("new, {password}");
+        assert!(web.write(&content).starts_on(&content));
+        web.apply("b1", revision + 1).apply("b2", revision + 1);
+        web.delete("b2")
+            .start("b2", revision + 1)
+            .after(1)
+            .crash("b2");
+        assert!(web.is_rolled_back());
+        web.apply("b2", revision).after(1).crash("b2");
+    }
 }
 
 #[test]

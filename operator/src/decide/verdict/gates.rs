@@ -10,7 +10,7 @@ use crate::{
         pods::Finding,
     },
     gates::GateError,
-    store::Pod,
+    store::{Pod, health::Role},
 };
 
 const WITHOUT_PODS: &str =
@@ -126,6 +126,21 @@ impl Bake<'_> {
         Some(error.to_string())
     }
 
+    /// Whether a result of this time can only be about pods that a release is replacing. Their
+    /// check may have begun before the first new pod existed.
+    fn precedes_new_pods(&self, at: Timestamp, inputs: &RolloutInputs) -> bool {
+        let was_not_asked = |pod: &&Pod| {
+            let first_ready = pod.health.start.ready;
+            pod.health.role == Role::New
+                && first_ready.is_none_or(|first| first.at > at.as_second())
+        };
+        inputs
+            .pods
+            .iter()
+            .any(|pod| pod.health.role == Role::Replaced)
+            && self.pods.iter().all(was_not_asked)
+    }
+
     /// Returns why a gate has not passed, and records whether it has failed or is due.
     fn evaluate_external(
         &self,
@@ -137,7 +152,9 @@ impl Bake<'_> {
         let is_old = |at| inputs.seconds_since(at) >= self.interval(gate, inputs);
         let is_over = results.remaining == 0;
         let end = self.since.as_second().saturating_add_unsigned(self.seconds);
-        let (reason, is_due) = match state.last.filter(|(at, _)| *at >= self.since) {
+        let counts =
+            |at| at >= self.since && !(gate.needs_pods() && self.precedes_new_pods(at, inputs));
+        let (reason, is_due) = match state.last.filter(|(at, _)| counts(*at)) {
             None if gate.needs_pods() => (WITHOUT_PODS.into(), true),
             None => ("no result yet".into(), true),
             Some((at, Err(error))) if error.is_failure() => {
