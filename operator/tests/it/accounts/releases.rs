@@ -126,7 +126,7 @@ async fn members_that_wait_for_a_release_neither_pass_nor_fail_their_change() {
             });
         }
         story.restart().await;
-        pass(40).await;
+        story.follow().await;
         story.size(30).await;
         story.follow().await;
         story.crash(&ALL).await;
