@@ -264,15 +264,19 @@ impl<'a> Exposure<'a> {
     /// rotated seconds after a bad edit would then let that edit pass.
     #[must_use]
     pub fn inherited_failure(self) -> Option<String> {
-        let health = &self.pod.health;
-        let has_hung = health
-            .start
-            .running_since
-            .is_some_and(|start| Some(start) < health.unproven_since)
-            && !health.is_backing_off
-            && health.listed_at - self.since >= Times::STILL_DOWN + health.probes.recovery;
+        let has_hung = self.hangs_on_from(self.pod.health.unproven_since);
         let how = self.unproven_failure()?;
         (self.has_crashed_anew() || has_hung).then_some(how)
+    }
+
+    /// Whether a container that started before this time has run on without a restart, for as long
+    /// as these files need to make it ready.
+    #[must_use]
+    pub fn hangs_on_from(self, time: Option<i64>) -> bool {
+        let health = &self.pod.health;
+        (health.start.running_since).is_some_and(|start| Some(start) < time)
+            && !health.is_backing_off
+            && health.listed_at - self.since >= Times::STILL_DOWN + health.probes.recovery
     }
 
     /// The seconds from the switch until the pod's probes can have noticed a failure.

@@ -98,7 +98,8 @@ impl Step<'_> {
     fn may_still_follow(self, release: &Release, hold: Hold, waited: i64) -> bool {
         let pods = self.new_pods(release);
         let is_futile = pods.iter().any(|(member, report)| {
-            report.has_files_of(hold.revision) && (has_failed(*member) || still_hangs(*member))
+            let still_hangs = !member.pod.ready && member.hangs_on_from(Some(member.since));
+            report.has_files_of(hold.revision) && (has_failed(*member) || still_hangs)
         });
         let is_settled = !self.context.inputs.has_lost_pods
             && (pods.iter()).all(|(member, _)| member.is_steady(0) && !member.pod.terminating);
@@ -107,13 +108,4 @@ impl Step<'_> {
             waited < Times::RELEASE_LEAD || (!is_settled && waited < deadline.cast_signed());
         has_time && !is_futile
     }
-}
-
-/// Whether a member runs on without a restart, and has not become ready with its present files.
-fn still_hangs(member: Exposure<'_>) -> bool {
-    let health = &member.pod.health;
-    !member.pod.ready
-        && !health.is_backing_off
-        && (health.start.running_since).is_some_and(|start| start < member.since)
-        && health.listed_at - member.since >= Times::STILL_DOWN + health.probes.recovery
 }
