@@ -12,6 +12,7 @@ from functools import partial
 from pathlib import Path
 
 import client_go
+import client_java
 import client_python
 import facts
 import names
@@ -52,6 +53,7 @@ def offered(messages: Path) -> Facts:
     """Returns the facts that need no cluster."""
     found = sources.of_checkout(ROOT) | names.of_checkout(ROOT)
     found |= client_python.of_folder(ROOT / "sdk/python") | client_go.of_folder(ROOT / "sdk/go")
+    found |= client_java.of_checkout()
     for program in PROGRAMS:
         found |= outputs.of_help(f"command {program}", partial(help_of, program), [])
     for crate in CRATES:

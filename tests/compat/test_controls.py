@@ -1,11 +1,15 @@
 """The controls of the checks: each finds a planted break, and lets an addition pass."""
 
+import json
 import shutil
+import subprocess
 import tempfile
 import unittest
 from pathlib import Path
+from zipfile import ZipFile
 
 import client_go
+import client_java
 import client_python
 import histories
 import names
@@ -16,7 +20,7 @@ import schemas
 import sources
 import yaml
 from compat import ROOT, help_of
-from facts import Json, breaks, outputs_among, verdict
+from facts import Facts, Json, breaks, outputs_among, verdict
 
 SCHEMA = """
 required: [a]
@@ -44,6 +48,27 @@ pub trait Store { fn read(&self); }
 pub trait Deserialize<'de> {}
 pub struct Spec { pub layers: i8 }
 impl<'de> Deserialize<'de> for Spec {}
+"""
+JAVA = """
+public class Api {
+  public interface Work<T> { void run(T given) throws java.io.IOException; default void end() {} }
+  public static class Lock implements AutoCloseable {
+    public static final int LIMIT = 1;
+    public long token;
+    public Lock(String name) {}
+    public <R> java.util.List<R> slots(R first, int... more) { return null; }
+    protected void renew() {}
+    public void close() {}
+    public String toString() { return ""; }
+    void hidden() {}
+  }
+  public abstract static class Store { protected abstract void read(); }
+  public abstract static sealed class Held { public abstract void check(); }
+  static final class Own extends Held { public void check() {} }
+  public static class Busy extends RuntimeException { Busy() {} }
+  public enum Mode { SHARED, SOLE }
+  public record Sent(String id, String key) {}
+}
 """
 
 
@@ -152,6 +177,102 @@ class Controls(unittest.TestCase):
             ("lock Lock) error", "lock Lock)", "go Work: type is now"),
             ("*claim", "*options", None),
             ("Token uint64", "Token, Epoch uint64", None),
+        )
+
+    def describe_java(self, texts: list[str]) -> dict[str, Facts]:
+        """Gives each text a package, so that one run of the compiler is enough for all."""
+        client_java.built()  # This installs a JDK if there is none.
+        files = [self.folder / f"v{index}/Api.java" for index in range(len(texts))]
+        for file, text in zip(files, texts, strict=True):
+            file.parent.mkdir()
+            file.write_text(f"package {file.parent.name}; {text}")
+        subprocess.check_call(["javac", *(f"-J{one}" for one in client_java.QUICK), *files])
+        classes = [str(file.relative_to(self.folder)) for file in self.folder.glob("*/*.class")]
+        found = client_java.of_classes(str(self.folder), classes)
+
+        def of_package(prefix: str) -> Facts:
+            own = {name: one for name, one in found.items() if name.startswith(f"java {prefix}")}
+            return dict(json.loads(json.dumps(own).replace(prefix, "")))
+
+        return {text: of_package(f"v{index}.") for index, text in enumerate(texts)}
+
+    def test_the_java_client(self) -> None:
+        renew, run = "protected void renew() {}", "void run(T given)"
+        busy = "class Busy extends RuntimeException { Busy() {} }"
+        lock = "public static class Lock implements AutoCloseable {"
+        close = "public void close() {}"
+        body = JAVA[JAVA.index(lock) : JAVA.index(close) + len(close)]
+        heir = body.replace(close, "").replace("Lock implements", "Lock extends Base implements")
+        # Users cannot extend a sealed class, so it may demand more of its heirs.
+        held = JAVA[JAVA.index("check();") : JAVA.index("public void check() {}")]
+        more_held = held.replace(";", "; public abstract void more();") + "public void more() {} "
+        cases = [
+            ("public enum", "enum", "java Api$Mode: is gone"),
+            ("public enum", "protected enum", "Api$Mode: lost public"),
+            ("public class", "class", "java Api$Lock: is gone"),
+            ("SHARED, SOLE", "SHARED", "Api$Mode SOLE: is gone"),
+            ("Sent(String id, String key)", "Sent(String key, String id)", "components is now"),
+            ("interface Work<T>", "interface Work<T extends Number>", "type parameters is now"),
+            (busy, "interface Busy {}", 'Api$Busy: kind is now "interface"'),
+            (" implements AutoCloseable", "", "lost supertype java.lang.AutoCloseable"),
+            ("RuntimeException", "Exception", "lost supertype java.lang.RuntimeException"),
+            ("class Lock", "final class Lock", "Api$Lock: lost extendable"),
+            ("class Lock", "abstract class Lock", "new(java.lang.String): lost public"),
+            ("static class Lock", "class Lock", "new(java.lang.String): is gone"),
+            (
+                "public interface Work<T>",
+                "non-sealed interface Mine extends Work<Long> {} public sealed interface Work<T>",
+                "Api$Work: lost extendable",
+            ),
+            ("Lock(String name)", "Lock(Object name)", "new(java.lang.String): is gone"),
+            (renew, "void renew() {}", "renew(): is gone"),
+            (renew, "protected final void renew() {}", "renew(): lost overridable"),
+            (renew, "protected static void renew() {}", 'renew(): of is now "class"'),
+            (renew, "protected void renew() throws Exception {}", "renew(): throws is now"),
+            (" throws java.io.IOException", "", 'run(java.lang.Object): throws is now ""'),
+            ("public <R>", "protected <R>", "slots(java.lang.Object,int[]): lost public"),
+            ("List<R>", "List<String>", "result is now"),
+            ("R first", "Object first", "takes is now"),
+            ("int...", "int[]", "lost varargs"),
+            ("long token", "int token", "Api$Lock token: type is now"),
+            ("long token", "final long token = 0", "token: lost assignable"),
+            ("static final int", "final int", 'LIMIT: of is now "instance"'),
+            (run, f"void stop(); {run}", "Api$Work: now needs method stop()"),
+            ("default void end() {}", "void end();", "now needs method end()"),
+            ("Work<T> {", "Work<T> extends AutoCloseable {", "now needs method close()"),
+            ("read();", "read(); protected abstract void write();", "now needs method write()"),
+            (run, f"default void stop() {{}} {run}", None),
+            (renew, f"{renew} public void renew(int times) {{}} public int more;", None),
+            (renew, "public void renew() throws IllegalStateException {}", None),
+            ("<R> java.util.List<R> slots(R first", "<S> java.util.List<S> slots(S one", None),
+            (held, more_held, None),
+            ('public String toString() { return ""; }', "", None),
+            ("void hidden() {}", "", None),
+            ("class Busy", "final class Busy", None),
+            ("SHARED, SOLE", "SHARED, SOLE, PERMITS", None),
+            ("AutoCloseable {", "AutoCloseable, Cloneable {", None),
+            ("public enum", "public interface More { void run(); } public enum", None),
+            (body, f"static class Base {{ {close} }} {heir}", None),
+        ]
+        described = self.describe_java([JAVA, *(JAVA.replace(old, new) for old, new, _ in cases)])
+        self.check(described.__getitem__, JAVA, *cases)
+
+    def test_the_jar(self) -> None:
+        def describe(text: str) -> Facts:
+            artifact, module, version = text.split()
+            with ZipFile(self.folder / "client.jar", "w") as jar:
+                jar.writestr(f"META-INF/maven/{artifact}/pom.xml", "")
+                jar.writestr("META-INF/MANIFEST.MF", f"Automatic-Module-Name: {module}")
+                jar.writestr("Api.class", int(version).to_bytes(8, "big"))
+                return client_java.of_packaging(jar)
+
+        self.check(
+            describe,
+            "group/client io.client 61",
+            ("group/", "other/", 'artifact is now "other:client"'),
+            ("io.", "org.", "module is now"),
+            ("61", "65", "now min Java 21"),
+            ("61", "55", None),
         )
 
     def test_schemas(self):
