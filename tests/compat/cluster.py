@@ -4,6 +4,7 @@ import base64
 import json
 import os
 import re
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -11,12 +12,30 @@ import time
 import urllib.request
 from collections.abc import Callable
 from contextlib import ExitStack
+from functools import cache
+from http import HTTPStatus
 from pathlib import Path
+from urllib.error import HTTPError
+from urllib.parse import urlencode
 
+import yaml
 from facts import Json
 
 NAMESPACE = "default"
 PATIENCE_SECONDS = 120
+OWN_GROUP = "apis/quorate.io/v1alpha1/namespaces/{}"
+# The paths of the resources that `get` reads, by their singular names. {} is the namespace.
+PATHS = {
+    **{name: f"api/v1/namespaces/{{}}/{name}s" for name in ("configmap", "pod", "secret")},
+    **{
+        name: f"apis/apps/v1/namespaces/{{}}/{name}s"
+        for name in ("daemonset", "deployment", "statefulset")
+    },
+    "counterkeybucket": f"{OWN_GROUP}/counterkeybuckets",
+    "crd": "apis/apiextensions.k8s.io/v1/customresourcedefinitions",
+    "dcfg": f"{OWN_GROUP}/distributedconfigs",
+}
+DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def until(what: str, probe: Callable[[], Json], pause: float = 0.1) -> Json:
@@ -39,8 +58,7 @@ def http(url: str, body: Json = None, headers: dict[str, str] | None = None) -> 
     """Sends GET, or POST if there is a body."""
     data = None if body is None else json.dumps(body).encode()
     headers = {"Content-Type": "application/json"} | (headers or {})
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(urllib.request.Request(url, data, headers), timeout=PATIENCE_SECONDS) as reply:
+    with DIRECT.open(urllib.request.Request(url, data, headers), timeout=PATIENCE_SECONDS) as reply:
         return str(reply.read().decode())
 
 
@@ -56,9 +74,37 @@ def kubectl(*arguments: str | Path, stdin: str = "") -> str:
     return subprocess.check_output([os.environ["KUBECTL"], *arguments], input=stdin, text=True)
 
 
-def get(*arguments: str) -> Json:
-    """Reads an object or a list."""
-    return json.loads(kubectl("get", "--output=json", *arguments))
+@cache
+def api_server() -> tuple[str, urllib.request.OpenerDirector]:
+    """Returns the API server's URL, and a client with the administrator's certificate."""
+    kubeconfig = yaml.safe_load(Path(os.environ["KUBECONFIG"]).read_text())
+    cluster, user = kubeconfig["clusters"][0]["cluster"], kubeconfig["users"][0]["user"]
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.load_verify_locations(cluster["certificate-authority"])
+    context.load_cert_chain(user["client-certificate"], user["client-key"])
+    handlers = urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context)
+    return cluster["server"], urllib.request.build_opener(*handlers)
+
+
+def get(reference: str, namespace: str = NAMESPACE, selector: str = "") -> Json:
+    """Reads `pod/a`, or a list such as `pods`. Polling with kubectl would keep a core busy."""
+    resource, slash, name = reference.partition("/")
+    server, client = api_server()
+    path = PATHS[resource.removesuffix("s")].format(namespace) + slash + name
+    url = f"{server}/{path}?{urlencode({'labelSelector': selector})}"
+
+    def read() -> Json:
+        try:
+            with client.open(url, timeout=PATIENCE_SECONDS) as reply:
+                return json.load(reply)
+        except HTTPError as error:
+            # The server asks its clients to come back while it fills the cache of a resource.
+            if error.code == HTTPStatus.TOO_MANY_REQUESTS:
+                return None
+            error.add_note(f"GET {path}")
+            raise
+
+    return until(f"the API server to serve {reference}", read)
 
 
 def etcd_put(key: str, value: Json) -> int:
@@ -120,7 +166,7 @@ class Programs(ExitStack[None]):
             "namespace": NAMESPACE,
             "directory": self.folder / pod,
             "pod-name": pod,
-            "pod-uid": get("pod", pod)["metadata"]["uid"],
+            "pod-uid": get(f"pod/{pod}")["metadata"]["uid"],
             "listen": "127.0.0.1:0",
             "api": "127.0.0.1:0",
         }

@@ -22,7 +22,8 @@ def stored(built_in: tuple[str, ...] = BUILT_IN, *options: str) -> dict[str, Jso
     """Returns the namespace's objects by their keys in etcd."""
     custom = [crd["metadata"]["name"] for crd in get("crd")["items"]]
     found = {}
-    for item in get(",".join([*built_in, *custom]), *options)["items"]:
+    listed = kubectl("get", ",".join([*built_in, *custom]), "--output=json", *options)
+    for item in json.loads(listed)["items"]:
         group = "quorate.io/" * item["apiVersion"].startswith("quorate.io/")
         resource = f"{group}{item['kind'].lower()}s"
         found[f"/registry/{resource}/{NAMESPACE}/{item['metadata']['name']}"] = item
@@ -39,7 +40,8 @@ def install(crds: Path) -> None:
             ("Established", "True") in ((c["type"], c["status"]) for c in one) for one in conditions
         )
 
-    until("the CRDs", are_served)
+    # The list has all schemas, so it is dear.
+    until("the CRDs", are_served, pause=0.5)
 
 
 def roll_out(programs: Programs) -> None:

@@ -51,7 +51,7 @@ def keep_the_verdicts(before: dict[str, Json], kubelet: Kubelet) -> None:
 def replace_pods() -> None:
     """The successor of a pod that failed its gate gets no traffic, and no pod a held source."""
     kubectl("delete", "pods", "--selector=quorate.io/halted")
-    until("the successor", lambda: get("pods", "--selector=quorate.io/halted")["items"], PAUSE)
+    until("the successor", lambda: get("pods", selector="quorate.io/halted")["items"], PAUSE)
     kubectl("delete", "pods", "--selector=app=held")
     until_modes("held", "one")
     until_modes("closed", *["one"] * replicas("closed"), "not ready")

@@ -25,7 +25,7 @@ BAD = "bad"
 ERRORS = "errors"
 # The addresses of pods without and with errors.
 ADDRESSES = (own_address(), own_address(second=True))
-# The seconds between two looks. Waits span bake times, and each call of kubectl costs CPU time.
+# The seconds between two looks. Waits span bake times, and each list costs CPU time.
 PAUSE = 1.0
 
 # Each workload has a ConfigMap and a Secret of its own name.
@@ -119,8 +119,8 @@ def until_phase(names: Collection[str], phase: str, revision: int) -> None:
 
 def modes(name: str) -> list[str]:
     """Returns what a workload's pods read from their copies, or why they do not, sorted."""
-    found = get("pods,configmaps")["items"]
-    maps = {one["metadata"]["name"]: one for one in found if one["kind"] == "ConfigMap"}
+    pods = get("pods", selector=f"app={name}")["items"]
+    maps = {one["metadata"]["name"]: one for one in get("configmaps")["items"]}
 
     def mode(pod: Json) -> str:
         if source_of(pod) == name:
@@ -130,8 +130,7 @@ def modes(name: str) -> list[str]:
         # The two lists are not from the same moment.
         return str(maps.get(source_of(pod), {}).get("data", {}).get("MODE"))
 
-    pods = (one for one in found if one["kind"] == "Pod")
-    return sorted(mode(pod) for pod in pods if pod["metadata"]["labels"]["app"] == name)
+    return sorted(map(mode, pods))
 
 
 def until_modes(name: str, *expected: str) -> None:
@@ -168,7 +167,7 @@ class Kubelet:
 
     def start(self, pod: Json) -> None:
         """Writes the status of a new pod."""
-        mode = get("configmap", source_of(pod))["data"]["MODE"]
+        mode = get(f"configmap/{source_of(pod)}")["data"]["MODE"]
         self.started.append((pod["metadata"]["labels"]["app"], mode))
         # An image with the name of a mode has its effect.
         image = pod["spec"]["containers"][0]["image"]
@@ -220,7 +219,7 @@ def install() -> None:
 
 def start_operator(programs: Programs) -> None:
     """Starts the operator with the chart's arguments and rights, and waits until it is called."""
-    template = get("deployment/quorate-operator", "--namespace", SYSTEM)["spec"]["template"]
+    template = get("deployment/quorate-operator", SYSTEM)["spec"]["template"]
     container = template["spec"]["containers"][0]
     replaced = ("--leader-elect", "--listen", "--webhook-listen", "--allowed-destinations")
     arguments = [one for one in container["args"] if not one.startswith(replaced)]
@@ -235,7 +234,8 @@ def start_operator(programs: Programs) -> None:
     probe = manifest("unchanged")[-1]
     probe["metadata"]["name"] = "probe"
     dry_run = ["create", "--dry-run=server", "--output=json", "--filename=-"]
-    until("the webhook", lambda: "quorate.io/stamp" in kubectl(*dry_run, stdin=json.dumps(probe)))
+    text = json.dumps(probe)
+    until("the webhook", lambda: "quorate.io/stamp" in kubectl(*dry_run, stdin=text), PAUSE)
 
 
 @contextmanager
