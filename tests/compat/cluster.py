@@ -115,6 +115,12 @@ def etcd_put(key: str, value: Json) -> int:
     return int(json.loads(http(f"{os.environ['ETCD']}/v3/kv/put", body))["header"]["revision"])
 
 
+def etcd_delete(key: str) -> None:
+    """Deletes behind the API server's back, whatever finalizers and webhooks would say."""
+    body = {"key": base64.b64encode(key.encode()).decode()}
+    http(f"{os.environ['ETCD']}/v3/kv/deleterange", body)
+
+
 class Programs(ExitStack[None]):
     """The programs of one build. Those that were started are killed at the end of the block."""
 

@@ -2,11 +2,16 @@
 
 compat.py MESSAGES          checks; MESSAGES is cargo's JSON output of the tests' build
 compat.py MESSAGES NAME     records this checkout as a release, and raises the version
+
+The protected workloads of the middle releases are only opened. REPLAYS=all in the environment
+replays them too, and so does the recording of a release.
 """
 
 import json
+import os
 import subprocess
 import sys
+import time
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -20,7 +25,7 @@ import outputs
 import rust
 import rustdoc
 import sources
-from facts import Facts
+from facts import Facts, Json
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
@@ -34,8 +39,10 @@ CRATES = ("quorate_client", "quorate_coordination", "quorate_crds")
 CONTROL_PLANES = 3
 # The recordings of protected workloads, each with its scripts record_NAME.py and replay_NAME.py.
 PROTECTED = ("workloads", "verdicts", "versions")
-# The seconds between the recording of protected workloads and each replay, which takes minutes.
-AGES = (300,)
+# Those that a new release gets. The last kind shows what only 6f9c403 has stored.
+RECORDED = ("workloads", "verdicts")
+# The seconds that seem to lie between a recording of protected workloads and its replay.
+AGE = "300"
 
 
 def lines(file: Path) -> list[str]:
@@ -67,27 +74,63 @@ def on_cluster(script: str, *arguments: str | Path) -> str:
     return subprocess.check_output([*paths, *arguments], text=True)
 
 
-def replayed(script: str, *arguments: str | Path) -> Facts:
-    """Returns what this build shows in a replay."""
-    return dict(json.loads(on_cluster(script, *arguments)))
+def protected(releases: list[str]) -> list[Path]:
+    """Returns the recordings of protected workloads, oldest first."""
+    files = (RELEASES / release / f"{kind}.json" for release in releases for kind in PROTECTED)
+    return [file for file in files if file.exists()]
 
 
-def start_replays(pool: ThreadPoolExecutor, release: str) -> list[Future[Facts]]:
-    """Starts the replays of all that a release has stored, the longest first."""
-    files = [RELEASES / release / f"{name}.json" for name in PROTECTED]
-    replays = [
-        pool.submit(replayed, f"replay_{file.stem}.py", file, str(age))
-        for file in files
-        if file.exists()
-        for age in AGES
-    ]
-    script = "replay_oldest.py" if release == OLDEST else "replay.py"
-    return [*replays, pool.submit(replayed, script, CRDS, RELEASES / release / "stored.json")]
+def in_the_middle(files: list[Path], latest: str) -> list[Path]:
+    """Returns the recordings that are neither the oldest of their kind nor the latest release's."""
+    oldest = {file.name: file for file in reversed(files)}.values()
+    return [file for file in files if file not in oldest and file.parent.name != latest]
 
 
-def shown(replays: list[Future[Facts]]) -> Facts:
-    """Waits for replays, and returns their facts."""
-    return {subject: own for replay in replays for subject, own in replay.result().items()}
+class Replays(ThreadPoolExecutor):
+    """Replays that run side by side, because each mostly waits."""
+
+    def __init__(self, releases: list[str], only_opened: list[Path]) -> None:
+        """Starts the replays of all that these releases have stored, the longest first."""
+        super().__init__(CONTROL_PLANES)
+        self.seconds: dict[str, float] = {}
+        self.started: dict[Path, Future[Json]] = {}
+        for file in reversed(protected(releases)):
+            if file not in only_opened:
+                self.start(file, f"replay_{file.stem}.py", file, AGE)
+        self.only_opened = only_opened
+        if only_opened:
+            name = f"{len(only_opened)} recordings, only opened"
+            self.opened = self.submit(self.timed, name, "open_protected.py", AGE, *only_opened)
+        for release in reversed(releases):
+            file = RELEASES / release / "stored.json"
+            self.start(file, "replay_oldest.py" if release == OLDEST else "replay.py", CRDS, file)
+
+    def start(self, file: Path, script: str, *arguments: str | Path) -> None:
+        """Starts the replay of one file."""
+        name = str(file.relative_to(RELEASES))
+        self.started[file] = self.submit(self.timed, name, script, *arguments)
+
+    def timed(self, name: str, script: str, *arguments: str | Path) -> Json:
+        """Returns what a script prints, and notes how long it took."""
+        began = time.monotonic()
+        try:
+            return json.loads(on_cluster(script, *arguments))
+        finally:
+            self.seconds[name] = time.monotonic() - began
+
+    def shown(self, release: str) -> Facts:
+        """Waits for the replays of a release, and returns what this build has shown in them."""
+        found: Facts = {}
+        for file in [*protected([release]), RELEASES / release / "stored.json"]:
+            is_opened = file in self.only_opened
+            found |= self.opened.result()[str(file)] if is_opened else self.started[file].result()
+        return found
+
+    def print_seconds(self) -> None:
+        """Prints how long each replay took, the longest first."""
+        print("Seconds by replay")
+        for name, seconds in sorted(self.seconds.items(), key=lambda one: -one[1]):
+            print(f"{seconds:9.0f}  {name}")
 
 
 def recorded(release: str) -> Facts:
@@ -95,19 +138,19 @@ def recorded(release: str) -> Facts:
     return dict(json.loads((RELEASES / release / "offered.json").read_text()))
 
 
-def check(messages: Path) -> list[str]:
+def check(messages: Path, *, replays_all: bool) -> list[str]:
     """Returns the problems with all releases."""
     releases = lines(RELEASES / "order.txt")
-    # A replay mostly waits.
-    with ThreadPoolExecutor(CONTROL_PLANES) as pool:
-        replays = {release: start_replays(pool, release) for release in reversed(releases)}
+    only_opened = [] if replays_all else in_the_middle(protected(releases), releases[-1])
+    with Replays(releases, only_opened) as replays:
         now = offered(messages)
+    replays.print_seconds()
     harmless, latest = set(lines(HERE / "harmless.txt")), recorded(releases[-1])
     problems = [f"harmless.txt excuses no loss: {one}" for one in harmless if ": now " not in one]
     for release in releases:
         old, gaps = recorded(release), set(lines(RELEASES / release / "gaps.txt"))
         corrected = facts.outputs_among(lines(RELEASES / release / "corrected.txt"))
-        found = facts.breaks(old, now | shown(replays[release])) - harmless - corrected
+        found = facts.breaks(old, now | replays.shown(release)) - harmless - corrected
         verdict = facts.verdict(found, gaps, inherited=facts.breaks(old, latest))
         problems += [f"{release}: {problem}" for problem in verdict]
         print(f"{release}: {len(old)} subjects, {len(gaps)} known gaps, {len(verdict)} problems")
@@ -120,11 +163,10 @@ def add(messages: Path, release: str) -> None:
         sys.exit(f"{release} is recorded already, and a release never changes")
     (RELEASES / release).mkdir(exist_ok=True)
     on_cluster("record.py", CRDS, RELEASES / release / "stored.json")
-    for name in PROTECTED:
+    for name in RECORDED:
         on_cluster(f"record_{name}.py", RELEASES / release / f"{name}.json")
-    with ThreadPoolExecutor(CONTROL_PLANES) as pool:
-        replays = start_replays(pool, release)
-        facts.write(RELEASES / release / "offered.json", offered(messages) | shown(replays))
+    with Replays([release], only_opened=[]) as replays:
+        facts.write(RELEASES / release / "offered.json", offered(messages) | replays.shown(release))
     with (RELEASES / "order.txt").open("a") as order:
         print(release, file=order)
     commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT)
@@ -135,9 +177,10 @@ def add(messages: Path, release: str) -> None:
 
 def main(arguments: list[str]) -> None:
     """Checks, and then adds a release if one is named."""
-    if len(arguments) not in (1, 2):
+    replays = os.environ.get("REPLAYS", "")
+    if len(arguments) not in (1, 2) or replays not in ("", "all"):
         sys.exit(__doc__)
-    if problems := check(Path(arguments[0])):
+    if problems := check(Path(arguments[0]), replays_all=replays == "all" or len(arguments) == 2):
         sys.exit("\n".join([*problems, "docs/development/compatibility.md says what to do."]))
     for release in arguments[1:]:
         add(Path(arguments[0]), release)

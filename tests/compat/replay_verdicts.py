@@ -86,9 +86,14 @@ def change_all() -> None:
     expect("the stopped workloads", stopped(), set())
 
 
+def prepared(file: Path) -> str:
+    """Returns a recording whose pods have the addresses of this process."""
+    return with_addresses(file.read_text(), STORED_ADDRESSES, ADDRESSES)
+
+
 def main(build: Path, file: Path, age: timedelta) -> None:
     """Replays, and prints the facts."""
-    objects, shift = load(with_addresses(file.read_text(), STORED_ADDRESSES, ADDRESSES), age)
+    objects, shift = load(prepared(file), age)
     with Programs(build) as programs:
         found = read(programs, shift, READS)
         answer_gates(programs)

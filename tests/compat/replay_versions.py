@@ -7,14 +7,13 @@ from pathlib import Path
 
 from cluster import Programs, expect, kubectl
 from record_versions import change_one_member
-from replay_workloads import RETRY, load, moved, restarts
+from replay_workloads import load, prepared, restarts
 from workloads import reference, running, until_modes, until_phase
 
 
 def main(build: Path, file: Path, age: timedelta) -> None:
     """Replays, and prints that there are no facts."""
-    text = RETRY.sub(lambda retry: moved(retry[0], timedelta(days=1)), file.read_text())
-    objects, _ = load(text, age)
+    objects, _ = load(prepared(file), age)
     kubectl("create", "rolebinding", "force", "--clusterrole=quorate-approver", "--user=approver")
     with Programs(build) as programs, running(programs) as kubelet:
         kubectl("rollout", "undo", reference("released"))

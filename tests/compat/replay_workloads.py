@@ -127,21 +127,26 @@ def keep_the_histories(before: dict[str, Json]) -> None:
     expect("the lost changes", histories.lost(before.values(), get("dcfg")["items"]), [])
 
 
-def load(text: str, age: timedelta) -> tuple[dict[str, Json], timedelta]:
+def prepared(file: Path) -> str:
+    """Returns a recording whose retries are not due."""
+    # A retry would come in the middle of these checks. replay_verdicts.py has one that is due.
+    return RETRY.sub(lambda retry: moved(retry[0], timedelta(days=1)), file.read_text())
+
+
+def load(text: str, age: timedelta, *, has_chart: bool = False) -> tuple[dict[str, Json], timedelta]:
     """Stores a recording and installs the chart. Returns the objects, and how far times moved."""
     shift = time_since(text) - age
     objects = json.loads(moved(text, shift))
     put(objects)
-    install()
+    if not has_chart:
+        install()
     expect_all_fields(objects, stored_workloads(), set())
     return objects, shift
 
 
 def main(build: Path, file: Path, age: timedelta) -> None:
     """Replays, and prints the facts."""
-    # A retry would come in the middle of these checks. replay_verdicts.py has one that is due.
-    text = RETRY.sub(lambda retry: moved(retry[0], timedelta(days=1)), file.read_text())
-    objects, shift = load(text, age)
+    objects, shift = load(prepared(file), age)
     with Programs(build) as programs:
         found = read(programs, shift)
         # The negative control: to the operator, these have other content than their pods.

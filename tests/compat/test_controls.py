@@ -19,7 +19,7 @@ import rustdoc
 import schemas
 import sources
 import yaml
-from compat import ROOT, help_of
+from compat import ROOT, help_of, in_the_middle
 from facts import Facts, Json, breaks, outputs_among, verdict
 
 SCHEMA = """
@@ -408,6 +408,11 @@ class Controls(unittest.TestCase):
         self.assertIn("is closed", verdict(set(), {"a"}, {"a"})[0])
         self.assertEqual(verdict({"a b: lost c"}, {"a b: lost c"}, {"a: is gone"}), [])
         self.assertIn("must not grow", verdict({"ab: x"}, {"ab: x"}, {"a: is gone"})[0])
+
+    def test_the_oldest_of_each_kind_and_the_latest_release_are_replayed(self) -> None:
+        names = "a/workloads a/versions b/workloads b/verdicts c/verdicts d/workloads d/verdicts"
+        middle = in_the_middle([*map(Path, names.split())], latest="d")
+        self.assertEqual(middle, [Path("b/workloads"), Path("c/verdicts")])
 
     def test_only_outputs_can_be_corrected(self):
         output = "output `import` spec: is gone"
