@@ -127,6 +127,7 @@ class Programs(ExitStack[None]):
     def __init__(self, build: Path) -> None:
         super().__init__()
         self.build = build
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
 
     def plugin(self, line: str) -> Json:
@@ -150,6 +151,12 @@ class Programs(ExitStack[None]):
                 subprocess.Popen(command, stdout=log, stderr=log, env=environment)
             )
         self.callback(process.kill)
+        self.processes[name] = process
+
+    def stop(self, name: str) -> None:
+        """Kills a program before the end of the block."""
+        self.processes[name].kill()
+        self.processes[name].wait()
 
     def url(self, name: str, field: str = "address") -> str:
         """Waits until a program logs that it listens."""
@@ -164,7 +171,7 @@ class Programs(ExitStack[None]):
             "operator", "quorate-operator", "--listen=127.0.0.1:0", *options, kubeconfig=kubeconfig
         )
 
-    def start_sidecar(self, pod: str, configs: str = "web,aborted") -> None:
+    def start_sidecar(self, pod: str, configs: str = "web,aborted", *more: str) -> None:
         """Starts the sidecar of a pod."""
         (self.folder / pod).mkdir()
         options = {
@@ -176,12 +183,13 @@ class Programs(ExitStack[None]):
             "listen": "127.0.0.1:0",
             "api": "127.0.0.1:0",
         }
-        self.start(pod, "quorate-sidecar", *(f"--{key}={value}" for key, value in options.items()))
+        arguments = (f"--{key}={value}" for key, value in options.items())
+        self.start(pod, "quorate-sidecar", *arguments, *more)
 
     def api(self, path: str, body: Json = None, key: str = "") -> Json:
         """Calls the local API of pod `a`, with an idempotency key if there is one."""
         headers = {"Idempotency-Key": key} if key else {}
-        return json.loads(http(f"{self.url('a', 'api')}/v1/{path}", body, headers))
+        return json.loads(http(f"{self.url('a', 'api')}/v1/{path}", body, headers) or "null")
 
     def until_pods_have(self, *versions: int) -> None:
         """Waits until the pods' files have these versions, in any order."""

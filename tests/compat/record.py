@@ -7,6 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import facts
+import record_deploys
 import record_features
 import record_sharing
 from cluster import NAMESPACE, Programs, get, kubectl, until
@@ -129,8 +130,14 @@ def main(build: Path, crds: Path, file: Path) -> None:
         kubectl("create", "--filename", record_sharing.OBJECTS)
         record_sharing.share(programs)
         record_sharing.rotate(programs)
+        kubectl("create", "--filename", record_deploys.OBJECTS)
+        record_deploys.deploy(programs)
+        record_deploys.use_up_give_backs(programs)
         coordinate(programs)
-    facts.write(file, stored())
+        record_deploys.offer(programs)
+    objects = stored()
+    record_deploys.expect_states(objects)
+    facts.write(file, objects)
 
 
 if __name__ == "__main__":

@@ -4,10 +4,13 @@ Prints the facts of all that the programs show on the way, as JSON.
 """
 
 import json
+import re
 import sys
+from datetime import datetime, timedelta
 from pathlib import Path
 
 import outputs
+import replay_deploys
 import replay_features
 import replay_sharing
 import schemas
@@ -38,6 +41,12 @@ READS = (
 )
 # Of these, only the keys are compared.
 OTHERS = ("lint -f objects.yaml", "diff -f objects.yaml", "version --client", "counter get orders")
+TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d")
+
+
+def moved(text: str, by: timedelta) -> str:
+    """Moves all times in a text."""
+    return TIME.sub(lambda time: (datetime.fromisoformat(time[0]) + by).isoformat(), text)
 
 
 def put(objects: dict[str, Json]) -> None:
@@ -72,13 +81,14 @@ def load(objects: dict[str, Json], crds: Path) -> None:
 class Replay:
     """The work after an upgrade, and the facts that it has shown so far."""
 
-    def __init__(self, programs: Programs) -> None:
+    def __init__(self, programs: Programs, shift: timedelta = timedelta()) -> None:
         self.programs = programs
+        self.shift = shift
         self.facts: Facts = {}
 
     def plugin(self, line: str, *, exact: bool = False) -> Json:
-        """Runs a command, and notes its output."""
-        document = self.programs.plugin(line)
+        """Runs a command, and notes its output with the times of the recording."""
+        document = json.loads(moved(json.dumps(self.programs.plugin(line)), -self.shift))
         self.facts |= outputs.of_json(f"output `{line}`", document, exact=exact)
         return document
 
@@ -139,15 +149,21 @@ def main(build: Path, crds: Path, file: Path) -> None:
     if has_features := replay_features.are_among(objects):
         replay_features.postpone(objects)
     has_sharing = replay_sharing.are_among(objects)
+    has_deploys = replay_deploys.are_among(objects)
+    shift = replay_deploys.shift(objects) if has_deploys else timedelta()
+    objects = json.loads(moved(json.dumps(objects), shift))
     load(objects, crds)
     with Programs(build) as programs:
-        replay = Replay(programs)
+        replay = Replay(programs, shift)
         reads = READS + (replay_features.READS if has_features else ())
         reads += replay_sharing.READS if has_sharing else ()
+        reads += replay_deploys.READS if has_deploys else ()
         for line in reads + OTHERS:
             replay.plugin(line, exact=line in reads)
         if application := Application(programs) if has_features else None:
             application.attach()
+        if has_deploys:
+            replay_deploys.open_the_files(programs)
         programs.start_operator(*(application.operator_options() if application else []))
         for pod in "ab":
             programs.start_sidecar(pod)
@@ -160,6 +176,8 @@ def main(build: Path, crds: Path, file: Path) -> None:
             replay_features.proceed(programs, application)
         if has_sharing:
             replay_sharing.proceed(programs)
+        if has_deploys:
+            replay_deploys.proceed(programs, objects)
         print(json.dumps(replay.facts | schemas.of_openapi(programs.api("openapi.json"))))
 
 

@@ -14,7 +14,7 @@ import outputs
 from cluster import Programs, expect, get, kubectl, until
 from facts import Facts, Json
 from record_workloads import stored_workloads
-from replay import expect_all_fields, put
+from replay import TIME, expect_all_fields, moved, put
 from workloads import (
     BAD,
     BAKING,
@@ -34,7 +34,6 @@ from workloads import (
     until_phase,
 )
 
-TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d")
 RETRY = re.compile(rf"retryAt\W+{TIME.pattern}")
 # These commands only read, so they must show the values that the release showed.
 READS = (
@@ -43,11 +42,6 @@ READS = (
     "history statefulset/resting-db",
     "diff deployment/resting-web --from=1 --to=2",
 )
-
-
-def moved(text: str, by: timedelta) -> str:
-    """Moves all times in a text."""
-    return TIME.sub(lambda time: (datetime.fromisoformat(time[0]) + by).isoformat(), text)
 
 
 def time_since(text: str) -> timedelta:
@@ -133,7 +127,9 @@ def prepared(file: Path) -> str:
     return RETRY.sub(lambda retry: moved(retry[0], timedelta(days=1)), file.read_text())
 
 
-def load(text: str, age: timedelta, *, has_chart: bool = False) -> tuple[dict[str, Json], timedelta]:
+def load(
+    text: str, age: timedelta, *, has_chart: bool = False
+) -> tuple[dict[str, Json], timedelta]:
     """Stores a recording and installs the chart. Returns the objects, and how far times moved."""
     shift = time_since(text) - age
     objects = json.loads(moved(text, shift))
