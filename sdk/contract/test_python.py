@@ -8,11 +8,17 @@ import subprocess
 import sys
 import threading
 import time
+import unittest
+from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 from http.client import HTTPConnection
+from typing import Any
+from unittest import mock
 
 import quorate
 import quorate.aio
+from quorate._lock import Claim
 from world import DEADLINE, FOLDER, Case, kubectl, needs_cluster, publish, until
 
 WEB_APP = """
@@ -162,6 +168,18 @@ class Python(Case):
             self.assertTrue(waiting.result().held)
             second.__exit__(None, None, None)
 
+    def test_a_thread_waits_for_the_lock_that_it_has_handed_over(self) -> None:
+        def finish(held: ExitStack) -> None:
+            with held:
+                self.pod.expect_claims("handed", 1, 1)
+
+        with ThreadPoolExecutor(1) as pool, ExitStack() as stack:
+            first = stack.enter_context(self.client.lock("handed", interrupt=False))
+            job = pool.submit(finish, stack.pop_all())
+            with self.assertLogs("quorate", "WARNING"), self.client.lock("handed") as second:
+                self.assertGreater(second.token, first.token)
+            job.result()
+
     def test_waiting_tasks_block_nothing_and_withdraw(self) -> None:
         async def scenario() -> None:
             asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(1))
@@ -184,3 +202,187 @@ class Python(Case):
         for address in ("unix:api.sock", "https://localhost:1", "localhost"):
             with self.assertRaisesRegex(ValueError, "not the address of a sidecar"):
                 quorate.Client(address)
+
+
+class Nesting(unittest.IsolatedAsyncioTestCase):
+    """Who fails as busy, who waits, and who is warned. No sidecar takes part."""
+
+    def setUp(self) -> None:
+        self.client, self.aio = quorate.Client("localhost:1"), quorate.aio.Client("localhost:1")
+        self.is_contended = True
+        for patch in (
+            mock.patch.object(Claim, "acquire", lambda claim, _: self.grant(claim)),
+            mock.patch.object(quorate.Lock, "_start"),
+            mock.patch.object(quorate.Lock, "_release"),
+            mock.patch("quorate._http.log.warning"),
+        ):
+            self.warning = patch.start()
+            self.addCleanup(patch.stop)
+
+    def grant(self, claim: Claim) -> quorate.Lock:
+        """Acts as if others released the lock later than any limit."""
+        if self.is_contended and claim.wait is not None:
+            raise quorate.Busy("others hold it")
+        return quorate.Lock(mock.Mock(ttl=0), 1, float("inf"))
+
+    def outcome(self, error: quorate.Busy | None = None) -> str:
+        was_warned = self.warning.called
+        self.warning.reset_mock()
+        if error:
+            return "busy" if "would wait for itself" in str(error) else "times out"
+        return "warns" if was_warned else "waits"
+
+    def ask(self, **options: Any) -> str:
+        try:
+            with self.client.lock("a", **options):
+                return self.outcome()
+        except quorate.Busy as error:
+            return self.outcome(error)
+
+    async def ask_async(self, **options: Any) -> str:
+        try:
+            async with self.aio.lock("a", **options):
+                return self.outcome()
+        except quorate.Busy as error:
+            return self.outcome(error)
+
+    def holding(self) -> Iterator[None]:
+        with self.client.lock("a"):
+            yield
+
+    async def holding_async(self) -> AsyncIterator[None]:
+        await asyncio.sleep(0)
+        async with self.aio.lock("a"):
+            yield
+
+    def take(self, block: Any) -> None:
+        """Enters a block whose end is left to someone else."""
+        block.__enter__()
+        self.addCleanup(block.__exit__, None, None, None)
+
+    async def test_an_own_block_is_busy(self) -> None:
+        # The interpreter rewrites the instructions that run often.
+        for _ in range(20):
+            with self.client.lock("a"):
+                self.assertEqual((self.ask(), await self.ask_async()), ("busy", "busy"))
+            async with self.aio.lock("a"):
+                self.assertEqual((self.ask(), await self.ask_async()), ("busy", "busy"))
+        self.assertEqual(self.ask(), "waits")
+
+    async def test_the_own_block_of_a_helper_is_busy(self) -> None:
+        helper = contextmanager(self.holding)
+
+        @contextmanager
+        def outer() -> Iterator[None]:
+            with helper():
+                yield
+
+        with outer():
+            self.assertEqual(self.ask(), "busy")
+        self.assertEqual(helper()(self.ask)(), "busy")
+        async with asynccontextmanager(self.holding_async)():
+            self.assertEqual(await self.ask_async(), "busy")
+
+    async def test_the_work_of_a_leader_is_busy(self) -> None:
+        async def work(_: quorate.Lock) -> None:
+            self.assertEqual(await self.ask_async(), "busy")
+
+        self.client.lead("a", lambda _: self.assertEqual(self.ask(), "busy"))
+        await self.aio.lead("a", work)
+
+    def test_a_block_around_a_loop_belongs_to_its_main_task(self) -> None:
+        async def main() -> tuple[str, str]:
+            return await self.ask_async(), await asyncio.create_task(self.ask_async())
+
+        with self.client.lock("a"):
+            self.assertEqual(asyncio.run(main()), ("busy", "warns"))
+
+    def test_a_generator_takes_its_block_to_another_thread(self) -> None:
+        def steps() -> Iterator[str]:
+            with self.client.lock("a"):
+                yield self.ask()
+                yield self.ask()
+
+        rest = steps()
+        self.assertEqual((next(rest), self.ask()), ("busy", "warns"))
+        with ThreadPoolExecutor(1) as pool:
+            self.assertEqual(pool.submit(list, rest).result(), ["busy"])
+
+    def test_an_abandoned_generator_releases(self) -> None:
+        next(self.holding())
+        self.assertEqual(self.ask(), "waits")
+
+    def test_an_exit_stack_may_be_handed_over(self) -> None:
+        for block in (self.client.lock("a"), contextmanager(self.holding)()):
+            with ExitStack() as stack:
+                stack.enter_context(block)
+                self.assertEqual(self.ask(), "warns")
+                with stack.pop_all():
+                    self.assertEqual(self.ask(), "warns")
+
+    async def test_an_async_exit_stack_may_be_handed_over(self) -> None:
+        for block in (self.aio.lock("a"), asynccontextmanager(self.holding_async)()):
+            async with AsyncExitStack() as stack:
+                await stack.enter_async_context(block)
+                async with stack.pop_all():
+                    self.assertEqual(await self.ask_async(), "warns")
+
+    async def test_a_call_of_enter_is_no_block(self) -> None:
+        block, other = self.client.lock("a"), self.aio.lock("a")
+        block.__enter__()
+        self.assertEqual(self.ask(), "warns")
+        block.__exit__(None, None, None)
+        await other.__aenter__()
+        self.assertEqual(await self.ask_async(), "warns")
+        await other.__aexit__(None, None, None)
+
+    def test_a_wrapper_may_keep_the_lock_after_its_block(self) -> None:
+        class Wrapper:
+            def __enter__(_) -> None:
+                self.take(self.client.lock("a"))
+
+            def __exit__(self, *_: object) -> None:
+                pass
+
+        with Wrapper():
+            self.assertEqual(self.ask(), "warns")
+
+    async def test_a_suspended_async_generator_may_be_handed_over(self) -> None:
+        async for _ in self.holding_async():
+            self.assertEqual(await self.ask_async(), "warns")
+
+    async def test_children_of_a_block_wait(self) -> None:
+        async with self.aio.lock("a"):
+            self.assertEqual(await asyncio.create_task(self.ask_async()), "waits")
+            self.assertEqual(await asyncio.to_thread(self.ask), "waits")
+            if sys.version_info >= (3, 12):
+                loop = asyncio.get_running_loop()
+                eager = asyncio.eager_task_factory(loop, self.ask_async())
+                self.assertEqual(await eager, "warns")
+
+    def test_a_reused_thread_waits(self) -> None:
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(self.take, self.client.lock("a")).result()
+            self.assertEqual(pool.submit(self.ask).result(), "warns")
+        # This thread is likely to get the id of the first.
+        with ThreadPoolExecutor(1) as pool:
+            self.assertEqual(pool.submit(self.ask).result(), "waits")
+
+    def test_only_own_permits_make_a_semaphore_busy(self) -> None:
+        self.take(self.client.lock("a", permits=2))
+        self.assertEqual((self.ask(permits=2), self.ask()), ("waits", "warns"))
+        with self.client.lock("a", permits=2):
+            self.assertEqual((self.ask(permits=2), self.ask()), ("warns", "busy"))
+
+    def test_a_reader_that_has_handed_over_outwaits_a_writer(self) -> None:
+        self.take(self.client.lock("a", shared=True))
+        self.assertEqual((self.ask(shared=True), self.ask()), ("warns", "warns"))
+        self.is_contended = False
+        self.assertEqual(self.ask(shared=True), "waits")
+
+    def test_a_limited_wait_takes_its_time(self) -> None:
+        with self.client.lock("a"):
+            self.assertEqual(self.ask(wait=1), "times out")
+        self.take(self.client.lock("a"))
+        self.is_contended = False
+        self.assertEqual(self.ask(wait=1), "waits")

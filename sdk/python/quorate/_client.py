@@ -42,7 +42,7 @@ class Client:
         interrupts the main thread. Other threads must use `check`, `sleep` or `on_lost`.
         The lock stays taken for `min_hold` seconds after its grant, even if the block ends sooner.
         With `cluster_quorum`, it is the lock of all clusters of that ClusterQuorum.
-        Without a `wait`, it raises `Busy` if an enclosing block makes the wait endless.
+        Without a `wait`, it raises `Busy` if the caller's own `with` block makes the wait endless.
         """
         claim = Claim(self._sidecar, name, ttl, wait, shared, permits, min_hold, cluster_quorum)
         return Block(lambda: acquire(claim, Event()), interrupt)

@@ -92,7 +92,7 @@ class Client:
         Raises `Busy` after `wait`. A loss cancels the block, which then raises `Lost`.
         The lock stays taken for `min_hold` seconds after its grant, even if the block ends sooner.
         With `cluster_quorum`, it is the lock of all clusters of that ClusterQuorum.
-        Without a `wait`, it raises `Busy` if an enclosing block makes the wait endless.
+        Without a `wait`, it raises `Busy` if the caller's own `with` block makes the wait endless.
         """
         claim = Claim(self._sidecar, name, ttl, wait, shared, permits, min_hold, cluster_quorum)
         return LockBlock(claim)
