@@ -326,6 +326,14 @@ pub struct RejectedContent {
     /// The digests of the pod specs whose pods have given the verdict.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub judges: BTreeSet<String>,
+    /// Whether the gate of a default Canary has failed it only for refused requests, which its
+    /// author may want.
+    #[serde(
+        default,
+        rename = "refusesRequests",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub refuses_requests: bool,
 }
 
 /// Why the failure of a pod may say nothing about a change.

@@ -1,5 +1,7 @@
 //! Rollouts on a real API server, with the operator and sidecars as processes.
 
+mod error_rates;
+
 use std::{
     fs,
     sync::{

@@ -15,7 +15,7 @@ use crate::{
         verdict::{
             baseline::{Answers, digest},
             gates_after_rollback::open_rollback,
-            implied_gates::is_required,
+            implied_gates::{accepts_redirects, is_required},
         },
     },
     gates::{Check, GateError, Pods, Readings, Subject},
@@ -80,6 +80,7 @@ impl BothSides {
         let is_required = is_required(gate, inputs);
         let pods = Pods {
             is_required,
+            accepts_redirects: accepts_redirects(gate, inputs),
             ..subjects(&groups, (rollout, head), inputs)
         };
         let lacks_pods = gate.needs_pods() && pods.changed.is_empty();
@@ -250,8 +251,8 @@ fn subjects(
         } else {
             Duration::ZERO
         },
-        is_required: false,
         has_own_past: head.rollout_state.rollout.is_some() && groups.old.is_empty(),
+        ..Pods::default()
     }
 }
 

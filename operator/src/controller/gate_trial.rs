@@ -13,8 +13,8 @@ use super::gates::{concerned, subject};
 use crate::{
     Key, Operator,
     decide::{
-        facts::{rollout_of, words::name_list},
-        verdict::implied_gates::with_implied,
+        facts::{RolloutInputs, rollout_of, words::name_list},
+        verdict::implied_gates::{accepts_redirects, with_implied},
     },
     gates::{Check, GateError, GateResult, Pods, Readings},
     observe::pods,
@@ -70,7 +70,7 @@ async fn run(
     let (rollout, mut gates) = (rollout_of(&config.spec), Vec::new());
     for gate in with_implied(&rollout.gates, &inputs).iter() {
         let result = match unready.as_slice() {
-            _ if gate.pods_ready.is_none() => ask(operator, &key, gate, &ready).await,
+            _ if gate.pods_ready.is_none() => ask(operator, &key, gate, &ready, &inputs).await,
             [] if ready.is_empty() => Err(GateError::NoPods),
             [] => Ok(None),
             _ => Err(GateError::Pod {
@@ -98,13 +98,20 @@ async fn run(
 }
 
 /// In a comparison, the first pod stands for those that have a revision.
-async fn ask(operator: &Operator, key: &Key, gate: &Gate, ready: &[&Pod]) -> GateResult {
+async fn ask(
+    operator: &Operator,
+    key: &Key,
+    gate: &Gate,
+    ready: &[&Pod],
+    inputs: &RolloutInputs,
+) -> GateResult {
     let mut changed: Vec<_> = ready.iter().map(|pod| subject(pod)).collect();
     let first = if gate.compares() { 1 } else { usize::MAX };
     let baseline = changed.split_off(first.min(changed.len()));
     let all = Pods {
         changed,
         baseline,
+        accepts_redirects: accepts_redirects(gate, inputs),
         ..Pods::default()
     };
     let (pods, readings) = (concerned(gate, all), Readings::default());

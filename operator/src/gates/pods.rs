@@ -38,6 +38,8 @@ pub struct Pods {
     /// Whether the changed pods have run without the revision, so that their counters stand in for
     /// a baseline that is missing.
     pub has_own_past: bool,
+    /// Whether a redirect counts as a successful answer.
+    pub accepts_redirects: bool,
 }
 
 /// A pod that gates ask.

@@ -40,6 +40,8 @@ pub struct GateState {
     pub is_better: bool,
     /// Whether it has counted successful requests of the pods with the revision.
     pub has_served: bool,
+    /// Whether these pods refuse requests that the others serve, as with 403.
+    pub has_refusals: bool,
     /// The digest of the gate, as it was when it last passed on any pod.
     pub passed_as: Option<String>,
     /// The new pod or the address that leaves it unanswered, and since when.
@@ -177,13 +179,11 @@ impl Store {
             return;
         };
         known.checking.remove(gate);
-        let (is_better, has_served) = (
-            known.readings.is_better(gate),
-            known.readings.has_served(gate),
-        );
-        let gate = known.gates.entry(gate.to_owned()).or_default();
-        (gate.is_better, gate.has_served) = (is_better, has_served);
-        amend(gate);
+        let state = known.gates.entry(gate.to_owned()).or_default();
+        state.is_better = known.readings.is_better(gate);
+        state.has_served = known.readings.has_served(gate);
+        state.has_refusals = known.readings.has_refusals(gate);
+        amend(state);
         self.queue.add(key.clone());
     }
 

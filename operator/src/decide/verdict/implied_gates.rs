@@ -5,7 +5,7 @@ use std::borrow::Cow;
 
 use quorate_crds::{CommandGate, Gate, MetricsGate};
 
-use crate::decide::facts::RolloutInputs;
+use crate::{decide::facts::RolloutInputs, gates::GateError};
 
 /// The name of the gate for `quorate.io/gate-command`. The schema denies both names to users.
 pub const COMMAND: &str = "gateCommand";
@@ -60,4 +60,22 @@ pub fn with_implied<'g>(own: &'g [Gate], inputs: &RolloutInputs) -> Cow<'g, [Gat
 #[must_use]
 pub fn is_required(gate: &Gate, inputs: &RolloutInputs) -> bool {
     inputs.workload.is_none() && gate.name != ERROR_RATE
+}
+
+/// Whether a gate counts a redirect as a successful answer. The gate of a default Canary does,
+/// because a change that moves a site is common, and the config's author has not asked for a gate.
+#[must_use]
+pub fn accepts_redirects(gate: &Gate, inputs: &RolloutInputs) -> bool {
+    inputs.workload.is_none() && gate.name == ERROR_RATE
+}
+
+/// Whether the gate of a default Canary has failed because the new pods refuse requests. The gate
+/// cannot tell whether the change is meant to refuse them.
+#[must_use]
+pub fn has_failed_for_refusals(inputs: &RolloutInputs) -> bool {
+    let Some(state) = inputs.gates.get(ERROR_RATE) else {
+        return false;
+    };
+    let has_failed = matches!(state.error(), Some(GateError::Worse(_)));
+    inputs.workload.is_none() && has_failed && state.has_refusals
 }

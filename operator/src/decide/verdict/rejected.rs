@@ -11,7 +11,7 @@ use quorate_crds::{
     ReplicaState, RollbackCause, RolledBack, Rollout, RolloutState, head::Head, pod_id,
 };
 
-use super::good::with_proof;
+use super::{good::with_proof, implied_gates::has_failed_for_refusals};
 use crate::{
     decide::{
         facts::{DecisionInput, Desired, RolloutInputs, Times, Verdict, proofs},
@@ -89,6 +89,8 @@ impl Rollback<'_> {
             offered_since,
             refused_by,
             judges: self.judges(&rollback.hash),
+            refuses_requests: self.cause == RollbackCause::Gate
+                && has_failed_for_refusals(self.inputs),
         };
         let health = &mut state.health;
         health.starts.retain(|known| known.hash != rollback.hash);

@@ -44,8 +44,23 @@ pub struct Round<'a> {
     pub is_required: bool,
     /// Whether the pods that have the revision have run without it.
     pub has_own_past: bool,
+    /// Whether a redirect counts as a successful answer.
+    pub accepts_redirects: bool,
     /// The time of the check.
     pub now: Instant,
+}
+
+impl Round<'_> {
+    /// The totals of an answer, as this gate counts them.
+    fn totals(&self, answer: &Answer) -> Option<Totals> {
+        let mut totals = answer.as_ref().ok()?.0.clone();
+        if self.accepts_redirects {
+            for count in totals.values_mut() {
+                count.redirects = 0.0;
+            }
+        }
+        Some(totals)
+    }
 }
 
 /// What the checks of one gate have read.
@@ -84,7 +99,7 @@ impl History {
     /// Adds the interval since the last check.
     pub fn record(&mut self, round: &Round<'_>) {
         if round.has_own_past && self.pods.is_empty() {
-            self.remember_past(round.changed);
+            self.remember_past(round);
         }
         let mut before = std::mem::take(&mut self.pods);
         let changed = self.grow(&mut before, round.changed, round);
@@ -138,18 +153,17 @@ impl History {
 
     /// Takes what pods have served before the first check for the baseline, as for the only pod of
     /// a workload.
-    fn remember_past(&mut self, answers: &Answers<'_>) {
-        let totals = answers
-            .iter()
-            .filter_map(|(_, answer)| answer.as_ref().ok());
-        for (name, total) in totals.flat_map(|(totals, _)| totals).take(MAX_SERIES) {
-            let series = &mut self.counters.entry(name.clone()).or_default().series;
-            series.note_lifetime(*total);
+    fn remember_past(&mut self, round: &Round<'_>) {
+        let answers = round.changed.iter();
+        let totals = answers.filter_map(|(_, answer)| round.totals(answer));
+        for (name, total) in totals.flatten().take(MAX_SERIES) {
+            let series = &mut self.counters.entry(name).or_default().series;
+            series.note_lifetime(total);
             series.push(Interval {
                 changed: Count::default(),
                 baseline: Count {
                     seconds: UNKNOWN_UPTIME,
-                    ..*total
+                    ..total
                 },
             });
         }
@@ -167,7 +181,7 @@ impl History {
             let new = Reading {
                 first_asked: old.as_ref().map_or(round.now, |old| old.first_asked),
                 at: round.now,
-                totals: answer.as_ref().ok().map(|(totals, _)| totals.clone()),
+                totals: round.totals(answer),
             };
             if let Some(old) = &old {
                 let is_warm = old.at - old.first_asked >= round.warm_up;
@@ -208,6 +222,13 @@ impl History {
     pub fn has_served(&self) -> bool {
         let all = || self.counters.values();
         all().any(|counter| counter.series.has_served()) && !all().any(Counter::is_down)
+    }
+
+    /// Whether the pods with the revision refuse requests that the others serve, and no counter
+    /// shows more errors of the server.
+    pub fn has_refusals(&self) -> bool {
+        let all = || self.counters.values().map(|counter| &counter.series);
+        all().any(Series::has_refusals) && !all().any(Series::has_more_server_errors)
     }
 
     /// The gravest verdict of a counter, with its numbers.

@@ -266,6 +266,17 @@ impl Series {
             && !self.has_more_errors(&SUSPICIOUS, tolerance)
     }
 
+    /// Whether the revision has lost successful answers, and refuses more requests.
+    pub fn has_refusals(&self) -> bool {
+        let last = self.last();
+        self.has_collapsed(DRIFT) && last.seen(Count::with_refusals).excess() > last.excess()
+    }
+
+    /// Whether the revision's last requests have clearly failed more by the server's fault.
+    pub fn has_more_server_errors(&self) -> bool {
+        self.last().excess() > DRIFT
+    }
+
     fn has_baseline(&self) -> bool {
         let observed = self.total.baseline.requests;
         self.last().baseline.requests.min(observed) >= BASELINE_REQUESTS

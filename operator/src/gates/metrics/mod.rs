@@ -64,6 +64,12 @@ impl Readings {
         self.0.lock().get(gate).is_some_and(History::has_served)
     }
 
+    /// Whether the pods with the revision refuse requests that the others serve, as with 403.
+    #[must_use]
+    pub fn has_refusals(&self, gate: &str) -> bool {
+        self.0.lock().get(gate).is_some_and(History::has_refusals)
+    }
+
     /// Whether a gate has found that the pods without the revision clearly fail more.
     #[must_use]
     pub fn is_better(&self, gate: &str) -> bool {
@@ -91,6 +97,7 @@ pub async fn check(
         warm_up: pods.warm_up,
         is_required: pods.is_required,
         has_own_past: pods.has_own_past,
+        accepts_redirects: pods.accepts_redirects,
         now: Instant::now(),
     };
     history.record(&round);

@@ -11,6 +11,9 @@ use crate::{
     status::{health::DELIVERY, unstarted::way_to_start},
 };
 
+/// A gate that replaces the implied comparison of error rates, and never fails.
+const LENIENT_GATE: &str = "{name: errors, metrics: {tolerance: 100}}";
+
 /// The kind of the next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Advice {
@@ -301,6 +304,8 @@ pub(super) fn after_rollback(
     let (advice, retry) = (Advice::after(head, rollback), terms.command("retry"));
     let cause = state.rollback_cause(rollback);
     let mut sources = change.iter().flat_map(|change| &change.sources);
+    let rejected = state.rejected(&rollback.hash);
+    let refuses_requests = rejected.is_some_and(|rejected| rejected.refuses_requests);
     let mut next = advice.next_step(&terms);
     match advice {
         Advice::FindOutage => next += &format!(", and run {retry} when the outage is over"),
@@ -312,7 +317,14 @@ pub(super) fn after_rollback(
         }
         _ => {}
     }
-    if state.rejected(&rollback.hash).is_some_and(|rejected| {
+    if refuses_requests && advice == Advice::Correct {
+        next += &format!(
+            "; if the change is meant to refuse these requests, add `{LENIENT_GATE}` to \
+             spec.rollout.gates of dcfg/{}, and then run {retry}",
+            Key::of(config).name
+        );
+    }
+    if rejected.is_some_and(|rejected| {
         rejected.retry_at.is_some() || rejected.standing == ContentStanding::Withdrawn
     }) {
         next += "; the change is also tried again by itself";

@@ -5,7 +5,7 @@ use serde_json::{from_value, json};
 
 use super::*;
 use crate::{
-    decide::delivery::halt::canary_wait,
+    decide::{delivery::halt::canary_wait, verdict::implied_gates},
     gates::{GateError, GateResult},
     store::{GateState, Wait},
 };
@@ -136,5 +136,26 @@ fn the_canary_waits_as_long_as_the_comparison_needs() {
             &inputs,
         );
         assert_eq!(wait, Some(expected), "{case}");
+    }
+}
+
+#[test]
+fn only_a_default_canary_has_the_lenient_rules() {
+    let shop = Shop::new(Surge, 2);
+    for (name, is_protected, expected) in [
+        ("errorRate", false, true),
+        ("errorRate", true, false),
+        ("errors", false, false),
+    ] {
+        let mut inputs = checked(&shop, WORSE, 0);
+        let mut state = inputs.gates.remove("errors").unwrap();
+        state.has_refusals = true;
+        inputs.gates.insert(name.into(), state);
+        if !is_protected {
+            inputs.workload = None;
+        }
+        let gate = from_value(json!({"name": name, "metrics": {}})).unwrap();
+        assert_eq!(implied_gates::accepts_redirects(&gate, &inputs), expected);
+        assert_eq!(implied_gates::has_failed_for_refusals(&inputs), expected);
     }
 }

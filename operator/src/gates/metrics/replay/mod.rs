@@ -42,6 +42,7 @@ struct Replay {
     has_canary: bool,
     has_old_pods: bool,
     has_own_past: bool,
+    accepts_redirects: bool,
 }
 
 impl Replay {
@@ -58,6 +59,7 @@ impl Replay {
             has_canary: true,
             has_old_pods: true,
             has_own_past: false,
+            accepts_redirects: false,
         }
     }
 
@@ -80,6 +82,7 @@ impl Replay {
             warm_up: Duration::from_secs(if self.is_default { 20 } else { 0 }),
             is_required: !self.is_default,
             has_own_past: self.has_own_past,
+            accepts_redirects: self.accepts_redirects,
             now: self.now,
         };
         self.now += Duration::from_secs(5);
@@ -212,6 +215,47 @@ fn a_collapse_of_successful_answers_counts() {
         says(&replay.repeat(8, canary, good(20)), "Ok(");
         replay.has_old_pods = false;
         says(&replay.repeat(8, canary, IDLE), "Ok(");
+    }
+}
+
+#[test]
+fn a_default_canary_takes_a_redirect_for_a_success() {
+    #[rustfmt::skip]
+    let cases = [
+        ("the site has moved", moved(20), good(20), "Ok("),
+        ("most of it has", [4, 16, 0, 0], good(20), "Ok("),
+        ("it has moved back", good(20), moved(20), "Ok("),
+        ("some are refused too", [0, 14, 6, 0], good(20), "Ok("),
+        ("most are refused", [0, 4, 16, 0], good(20), "Worse"),
+        ("redirects were its work", missing(20), moved(20), "Worse"),
+        ("the others fail", [0, 10, 0, 10], good(20), "Worse"),
+    ];
+    for (case, canary, old, expected) in cases {
+        for has_old_pods in [true, false] {
+            let mut replay = Replay::new(true);
+            replay.accepts_redirects = true;
+            replay.repeat(5, IDLE, old);
+            replay.has_old_pods = has_old_pods;
+            let result = replay.repeat(8, canary, old);
+            assert!(result.contains(expected), "{case}: {result}");
+        }
+    }
+}
+
+#[test]
+fn refusals_are_told_from_errors_of_the_server() {
+    for (canary, expected) in [
+        (missing(20), true),
+        ([4, 0, 16, 0], true),
+        ([0, 0, 19, 1], true),
+        ([0, 0, 14, 6], false),
+        (broken(20), false),
+        (moved(20), false),
+        ([20, 0, 500, 0], false),
+    ] {
+        let mut replay = Replay::warm(canary, good(20));
+        replay.repeat(8, canary, good(20));
+        assert_eq!(replay.history.has_refusals(), expected, "{canary:?}");
     }
 }
 
