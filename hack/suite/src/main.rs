@@ -69,7 +69,7 @@ fn perform(options: &Options) -> Result<bool, String> {
         let _ = std::fs::remove_file(skipped);
     }
     let earlier = options.after.as_deref().map(read_json).transpose()?;
-    let mut results = run::run_all(binaries, options, earlier.as_ref());
+    let mut results = run::run_all(&binaries, options, earlier.as_ref());
     for (label, path) in &options.texts {
         let text = std::fs::read_to_string(path)
             .map_err(|error| format!("cannot read {}: {error}", path.display()))?;

@@ -20,6 +20,7 @@ MESSAGES is a file with the JSON lines of `cargo build --tests --message-format=
   --after REPORT           all but the tests in the report of an earlier run
   --with-ignored PACKAGE   also the tests of this package that have #[ignore]
   --long LABEL             starts this executable before the others; may be repeated
+  --alone LABEL=TEST       runs this test after all others, by itself; TEST is its whole name
   --report FILE            writes the results as JSON
   --skipped FILE           file to which tests add `NAME: REASON` when they cannot run here
   --text LABEL=FILE        adds results from the text output of `cargo test --doc`
@@ -52,6 +53,8 @@ pub struct Options {
     pub with_ignored: Option<String>,
     /// The labels of the executables that run longest, the longest first.
     pub long: Vec<String>,
+    /// The label of an executable, and the whole name of its test that runs last and by itself.
+    pub alone: Option<(String, String)>,
     /// The file for the results.
     pub report: Option<PathBuf>,
     /// The file in which tests record that they cannot run on this machine.
@@ -90,9 +93,10 @@ impl Options {
                 "--after" => options.after = Some(value()?.into()),
                 "--with-ignored" => options.with_ignored = Some(value()?),
                 "--long" => options.long.push(value()?),
+                "--alone" => options.alone = Some(labelled("--alone", "TEST", &value()?)?),
                 "--report" => options.report = Some(value()?.into()),
                 "--skipped" => options.skipped = Some(value()?.into()),
-                "--text" => options.texts.push(labelled(&value()?)?),
+                "--text" => options.texts.push(labelled("--text", "FILE", &value()?)?),
                 "--list" => options.list = true,
                 "--tally" => {
                     options.tally.push(value()?.into());
@@ -129,6 +133,14 @@ impl Options {
         (self.packages.is_empty() || named(&self.packages)) && !named(&self.excluded)
     }
 
+    /// Returns the test of an executable that runs last and by itself, if it is selected.
+    pub fn alone_in(&self, label: &str) -> Option<&str> {
+        let (own_label, test) = self.alone.as_ref()?;
+        let has_part = |parts: &[String]| parts.iter().any(|part| test.contains(part));
+        let is_selected = self.filters.is_empty() || has_part(&self.filters);
+        (own_label == label && is_selected && !has_part(&self.skips)).then_some(test)
+    }
+
     /// Returns the number of concurrent tests in a package, or none for libtest's default.
     pub fn threads_of(&self, package: &str) -> Option<usize> {
         self.package_threads.get(package).copied().or(self.threads)
@@ -142,11 +154,11 @@ fn number(value: &str) -> Result<usize, String> {
     }
 }
 
-fn labelled(value: &str) -> Result<(String, PathBuf), String> {
-    let (label, path) = value
+fn labelled<T: From<String>>(option: &str, what: &str, value: &str) -> Result<(String, T), String> {
+    let (label, rest) = value
         .split_once('=')
-        .ok_or_else(|| format!("--text needs LABEL=FILE, not {value:?}"))?;
-    Ok((label.to_owned(), path.into()))
+        .ok_or_else(|| format!("{option} needs LABEL={what}, not {value:?}"))?;
+    Ok((label.to_owned(), rest.to_owned().into()))
 }
 
 #[cfg(test)]
@@ -173,6 +185,20 @@ mod tests {
         let options = parse("--package a --package b --exclude b").unwrap();
         assert!(options.selects("a") && !options.selects("b") && !options.selects("c"));
         assert!(parse("").unwrap().selects("a"));
+    }
+
+    #[test]
+    fn a_test_runs_alone_only_if_it_is_selected() {
+        for (selection, label, expected) in [
+            ("", "it", Some("locks::end")),
+            ("--filter locks::", "it", Some("locks::end")),
+            ("", "lib", None),
+            ("--filter queues::", "it", None),
+            ("--skip end", "it", None),
+        ] {
+            let options = parse(&format!("--alone it=locks::end {selection}")).unwrap();
+            assert_eq!(options.alone_in(label), expected, "{selection}");
+        }
     }
 
     #[test]

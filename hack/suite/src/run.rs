@@ -1,7 +1,6 @@
 //! Runs test executables.
 
 use std::{
-    collections::VecDeque,
     io::{BufReader, Read},
     os::unix::process::ExitStatusExt,
     process::{Child, Command, ExitStatus, Stdio},
@@ -40,22 +39,28 @@ struct Line {
 }
 
 /// Runs all executables in the given order, some at a time, without the tests of an earlier report.
+/// The test that must run alone comes last.
 pub fn run_all(
-    binaries: Vec<TestBinary>,
+    binaries: &[TestBinary],
     options: &Options,
     report: Option<&Value>,
 ) -> Vec<BinaryResult> {
-    let waiting = Mutex::new(VecDeque::from(binaries));
+    let waiting = Mutex::new(binaries.iter());
     let results = Mutex::new(Vec::new());
     // A function, so that the queue is unlocked while an executable runs.
-    let next = || locked(&waiting).pop_front();
+    let next = || locked(&waiting).next();
     let work = || {
         while let Some(binary) = next() {
-            let mut command = command(&binary, options);
+            let mut command = command(binary, options);
+            command.args(options.skips.iter().flat_map(|name| ["--skip", name]));
+            command.args(&options.filters);
+            if let Some(test) = options.alone_in(&binary.label) {
+                command.args(["--skip", test]);
+            }
             if let Some(report) = report {
                 command.args(earlier::skips(report, &binary.label));
             }
-            let result = run(&binary, command);
+            let result = run(binary, command);
             print(&summary(&result));
             locked(&results).push(result);
         }
@@ -65,7 +70,25 @@ pub fn run_all(
             scope.spawn(work);
         }
     });
-    results.into_inner().unwrap_or_else(PoisonError::into_inner)
+    let mut results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
+    for binary in binaries {
+        if let Some(test) = options.alone_in(&binary.label) {
+            results.push(run_alone(binary, test, options));
+        }
+    }
+    results
+}
+
+fn run_alone(binary: &TestBinary, test: &str, options: &Options) -> BinaryResult {
+    let mut command = command(binary, options);
+    command.args(["--exact", test]);
+    let labelled = TestBinary {
+        label: format!("{}, alone", binary.label),
+        ..binary.clone()
+    };
+    let result = run(&labelled, command);
+    print(&summary(&result));
+    result
 }
 
 fn locked<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
@@ -115,8 +138,6 @@ fn command(binary: &TestBinary, options: &Options) -> Command {
     if let Some(threads) = options.threads_of(&binary.package) {
         command.arg(format!("--test-threads={threads}"));
     }
-    command.args(options.skips.iter().flat_map(|name| ["--skip", name]));
-    command.args(&options.filters);
     if options.with_ignored.as_ref() == Some(&binary.package) {
         command.arg("--include-ignored");
     }

@@ -25,9 +25,9 @@ async fn clients_and_examples_keep_their_contract() {
     passes_in_a_cluster(&modules, 1).await;
 }
 
-/// Holders rightly stop when a renewal takes several seconds, as it does beside ten other tests.
+/// Holders rightly stop when a renewal takes several seconds, as it does beside ten other tests. So
+/// the Makefile runs this test last and alone.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "its leases need a responsive machine, so `.ci/run` runs it after the other tests"]
 async fn holders_stop_before_their_successors_begin() {
     // Stopping the second API server cuts off the sidecars that use it.
     passes_in_a_cluster(&["faults"], 2).await;
