@@ -1,6 +1,6 @@
 #!/bin/bash
-# Builds a part of Kubernetes once per machine, as one binary with several names. Prints the folder
-# with the names.
+# Builds a part of Kubernetes once per machine. Its servers are one binary with several names.
+# Prints the folder with the programs.
 #
 #   build.sh control-plane    etcd, kube-apiserver and kubectl, in target/kube
 #   build.sh node             kube-controller-manager, kube-scheduler, kubelet and kube-proxy, in
@@ -27,9 +27,12 @@ esac
 case ${2:-} in
   build) # FOLDER, for cache.sh
     cd "$here"
+    # Tests start kubectl thousands of times, and in its own binary it starts twice as fast.
+    [ $part != control-plane ] || kubectl=k8s.io/kubernetes/cmd/kubectl
     "$root/hack/go.sh" "$what" "$time" build -trimpath -gcflags=all=-dwarf=false \
-      -ldflags="$flags" -o "$3/kube" ./$source
-    for name in $names; do ln -s kube "$3/$name"; done
+      -ldflags="$flags" -o "$3/" ./$source ${kubectl:-}
+    mv "$3/$source" "$3/kube"
+    for name in $names; do [ -e "$3/$name" ] || ln -s kube "$3/$name"; done
     exit
     ;;
   check) # FOLDER, for cache.sh

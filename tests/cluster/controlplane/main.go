@@ -1,7 +1,7 @@
-// The control plane of Kubernetes v1.37.2 in one binary with several names: etcd, kube-apiserver
-// and kubectl. The name of the symbolic link that starts it selects the program. The controller
-// manager and the programs of a node are in another binary (../node). `make demo` does not need
-// them, so a fifth less is compiled before it starts.
+// The control plane of Kubernetes v1.37.2 in one binary with two names: etcd and kube-apiserver.
+// The name of the symbolic link that starts it selects the program. The controller manager and the
+// programs of a node are in another binary (../node). `make demo` does not need them, so a fifth
+// less is compiled before it starts.
 package main
 
 import (
@@ -15,8 +15,6 @@ import (
 	_ "k8s.io/component-base/logs/json/register"
 	_ "k8s.io/component-base/metrics/prometheus/clientgo"
 	_ "k8s.io/component-base/metrics/prometheus/version"
-	kubectl "k8s.io/kubectl/pkg/cmd"
-	kubectlutil "k8s.io/kubectl/pkg/cmd/util"
 	apiserver "k8s.io/kubernetes/cmd/kube-apiserver/app"
 )
 
@@ -28,11 +26,6 @@ func main() {
 		return
 	case "kube-apiserver":
 		command = apiserver.NewAPIServerCommand()
-	case "kubectl":
-		if err := cli.RunNoErrOutput(kubectl.NewDefaultKubectlCommand()); err != nil {
-			kubectlutil.CheckErr(err)
-		}
-		return
 	default:
 		fmt.Fprintln(os.Stderr, "unknown component", name)
 		os.Exit(2)
