@@ -7,7 +7,8 @@ use std::{
 
 /// Linux reports CPU time in these units on all supported platforms.
 const TICKS_PER_SECOND: f64 = 100.0;
-const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
+/// A sample reads all processes of the machine, which takes some CPU time itself.
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Describes this machine's processor.
 pub fn processor() -> String {
