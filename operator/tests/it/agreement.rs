@@ -359,7 +359,7 @@ async fn an_unread_kubeconfig_is_read_again() {
         (call.name == "get us" && !call.is_metadata_only).then_some(Fault::Status(500))
     });
     let status = || shop.api.under("clusterquorums/world")[0]["status"].to_string();
-    let _operator = shop.operator().await;
+    let _operator = shop.whole_operator().await;
     assert!(status().contains("cannot be read"), "{}", status());
     shop.api.inject_faults(|_| None);
     sleep(10 * SECOND).await;

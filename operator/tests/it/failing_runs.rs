@@ -5,27 +5,41 @@ use serde_json::json;
 
 use crate::support::shop::{Shop, pass};
 
+/// The calls of a run, and the faults that any of them can meet, each with a word of its report.
+const CALLS: [(&str, &str); 4] = [
+    ("get m", "reading"),
+    ("put web.quorate", "Secrets"),
+    ("list pods", "pods"),
+    ("post events", "events"),
+];
+const FAULTS: [(Fault, &str); 3] = [
+    (Fault::Status(500), "(500)"),
+    (Fault::Status(429), "(429)"),
+    (Fault::Refused, "refused"),
+];
+
 #[tokio::test(start_paused = true)]
 async fn a_failing_run_is_reported_within_ten_seconds() {
-    let calls = [
-        ("get m", "reading"),
-        ("put web.quorate", "Secrets"),
-        ("list pods", "pods"),
-        ("post events", "events"),
-    ];
-    let cases = calls.into_iter().flat_map(|(call, step)| {
-        [
-            (call, Fault::Status(500), "(500)"),
-            (call, Fault::Status(429), "(429)"),
-            (call, Fault::Refused, "refused"),
-            (call, Fault::Ignored, step),
-        ]
-    });
+    let hanging = CALLS.map(|(call, step)| (call, Fault::Ignored, step));
+    let failing = CALLS.into_iter().zip(FAULTS);
+    let failing = failing.map(|((call, _), (fault, cause))| (call, fault, cause));
     let rejections = [
         ("put web.quorate", Fault::Status(409), "another writer"),
         ("list pods", Fault::Status(403), "ReadDenied"),
     ];
-    for (name, fault, cause) in cases.chain(rejections) {
+    are_reported(failing.chain(hanging).chain(rejections)).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "the nightly tests combine each call with each fault"]
+async fn each_fault_of_each_call_is_reported() {
+    for (call, _) in CALLS {
+        are_reported(FAULTS.map(|(fault, cause)| (call, fault, cause))).await;
+    }
+}
+
+async fn are_reported(cases: impl IntoIterator<Item = (&'static str, Fault, &'static str)>) {
+    for (name, fault, cause) in cases {
         println!("{name}: {fault:?}");
         let shop = Shop::new();
         let _operator = shop.operator().await;

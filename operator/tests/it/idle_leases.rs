@@ -64,7 +64,7 @@ async fn crash(shop: &Shop, name: &str) -> Value {
 #[tokio::test(start_paused = true)]
 async fn only_idle_leases_of_clients_are_deleted() {
     let shop = shop();
-    let _operator = shop.operator().await;
+    let _operator = shop.whole_operator().await;
     shop.api.put(LEASES, json!({"metadata": {"name": "made"}}));
     let kept = ["made", "older", "red", "fenced", "owned", "busy", "held"];
     for name in kept {
@@ -115,7 +115,7 @@ async fn only_idle_leases_of_clients_are_deleted() {
 #[tokio::test(start_paused = true)]
 async fn a_lease_stays_for_its_minimum_hold_time() {
     let shop = shop();
-    let _operator = shop.operator().await;
+    let _operator = shop.whole_operator().await;
     shop.api.set_time(1000);
     let (job, hour) = (lock(&shop, "job"), MinHold::new(Duration::from_secs(3600)));
     let held = job.acquire_with_min_hold(hour.unwrap(), None).await;
@@ -140,7 +140,7 @@ async fn a_lease_stays_for_its_minimum_hold_time() {
 async fn a_failed_deletion_is_repeated() {
     let shop = shop();
     use_once(&lock(&shop, "idle")).await;
-    let _operator = shop.operator().await;
+    let _operator = shop.whole_operator().await;
     shop.api
         .inject_faults(|call| (call.name == "delete idle").then_some(Fault::Status(403)));
     pass(LONGEST_STAY).await;

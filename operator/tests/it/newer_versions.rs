@@ -23,7 +23,7 @@ async fn a_newer_config_is_neither_changed_nor_missing() {
         shop.create("base", &json!({"x": 7}));
         let layers = json!([{"name": "a", "inline": {"x": 1}}, {"name": "b", "configRef": {"name": "base", "optional": true}}]);
         shop.change("web", |spec| spec["layers"] = layers).await;
-        let mut operator = shop.operator().await;
+        let mut operator = shop.whole_operator().await;
         let secrets = shop.api.under(SECRETS);
         shop.change("base", |spec| {
             spec["layers"][0]["inline"]["x"] = json!(8);
@@ -40,7 +40,7 @@ async fn a_newer_config_is_neither_changed_nor_missing() {
             shop.shows("Ready", "layer b: DistributedConfig shop/base");
             assert_eq!(shop.api.under(SECRETS), secrets);
             drop(operator);
-            operator = shop.operator().await;
+            operator = shop.whole_operator().await;
         }
         shop.change("base", |spec| spec["files"] = json!([{"path": "f.yaml"}]))
             .await;
@@ -54,7 +54,7 @@ async fn a_newer_status_stops_nothing() {
     shop.api.edit(&format!("{CONFIGS}/web"), |config| {
         config["status"] = json!({"phase": "Soaking", "candidate": {"strategy": "Waves"}});
     });
-    let _operator = shop.operator().await;
+    let _operator = shop.whole_operator().await;
     shop.shows("Ready", "True Published");
 }
 
@@ -67,7 +67,7 @@ async fn a_newer_head_is_left_and_a_damaged_one_repaired() {
         (names::ROLLOUT, r#"{"highest""#, false),
     ] {
         let shop = Shop::new();
-        let _operator = shop.operator().await;
+        let _operator = shop.whole_operator().await;
         shop.api.edit(HEAD, |head| {
             head["metadata"]["annotations"][annotation] = json!(text);
         });
@@ -87,7 +87,7 @@ async fn a_newer_head_is_left_and_a_damaged_one_repaired() {
 #[tokio::test(start_paused = true)]
 async fn a_newer_candidate_is_left() {
     let shop = Shop::new();
-    let _operator = shop.operator().await;
+    let _operator = shop.whole_operator().await;
     propose(&shop).await;
     shop.api.edit(&format!("{HEAD}-next"), |stored| {
         let mut secret: Secret = serde_json::from_value(stored.clone()).unwrap();
@@ -115,7 +115,7 @@ async fn a_newer_candidate_is_left() {
 async fn a_newer_report_is_a_voter_without_a_vote() {
     let shop = Shop::new();
     shop.pod("b", "web");
-    let _operator = shop.operator().await;
+    let _operator = shop.whole_operator().await;
     propose(&shop).await;
     shop.report("a", 1, "Staged").await;
     shop.report("a", 1, "Withdrawn").await;

@@ -32,7 +32,7 @@ async fn a_dead_holder_is_removed_without_a_waiter() {
     shop.api.edit(LEASE, |lease| *lease = left);
     pass(600).await;
     assert!(try_lock(&shop).await.is_none(), "control: no operator");
-    let _operator = shop.operator().await;
+    let _operator = shop.whole_operator().await;
     pass(DEFAULT_TTL.as_secs()).await;
     assert!(try_lock(&shop).await.is_none(), "too early");
     pass(DEFAULT_TTL.as_secs() + 5).await;
@@ -55,7 +55,7 @@ async fn dead_waiters_do_not_follow_a_removed_holder() {
     drop((waiters, held));
     pass(60).await;
     shop.api.edit(LEASE, |lease| *lease = left);
-    let _operator = shop.operator().await;
+    let _operator = shop.whole_operator().await;
     pass(DEFAULT_TTL.as_secs() * 2 + 5).await;
     assert!(try_lock(&shop).await.is_some());
 }
@@ -65,7 +65,7 @@ async fn claims_that_come_and_go_list_pods_once() {
     let shop = Shop {
         api: ApiServer::default(),
     };
-    let _operator = shop.operator().await;
+    let _operator = shop.whole_operator().await;
     let process = Process::of_pod("job".into(), "u".into(), None);
     let session = Session::new("job").unwrap().with_process(process);
     let leases = KubeNamespace::new(shop.api.client(), "shop");
@@ -88,7 +88,7 @@ async fn a_live_holder_outlasts_a_stalled_watch() {
     let _held = try_lock(&shop).await.unwrap();
     shop.api
         .inject_faults(|call| (call.name == "watch leases").then_some(Fault::Stalled));
-    let _operator = shop.operator().await;
+    let _operator = shop.whole_operator().await;
     let reads = shop.api.calls("get backup");
     pass(120).await;
     assert!(

@@ -6,12 +6,11 @@ mod outdated;
 mod remaps;
 
 use quorate_crds::{WorkloadKind, names};
-use quorate_operator::Settings;
 use quorate_testing::api_server::Fault;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::support::shop::{PODS, SECRETS, Shop, pass};
+use crate::support::shop::{PODS, SECRETS, Shop, for_configs, pass};
 
 const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/shop/deployments";
 const REPLICA_SETS: &str = "/apis/apps/v1/namespaces/shop/replicasets";
@@ -38,7 +37,7 @@ impl Shop {
     }
 
     async fn restarter(&self) -> JoinSet<anyhow::Result<()>> {
-        let mut settings = Settings::from(vec!["shop".to_owned()]);
+        let mut settings = for_configs();
         // Argo is not installed.
         settings.workload_kinds = vec![WorkloadKind::Deployment, WorkloadKind::Rollout];
         self.operator_with(settings).await
@@ -175,32 +174,37 @@ async fn configs_that_change_together_share_a_restart() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unavailable_workload_rolls_the_config_back() {
-    for rollout in [
-        json!({}),
-        json!({"strategy": "Quorum"}),
-        json!({"strategy": "Canary", "steps": [{"pods": 1}]}),
-    ] {
-        let shop = Shop::with_deployments(&["one", "two"]);
-        shop.api.edit(&format!("{PODS}/a"), |pod| {
-            pod["metadata"]["annotations"] = json!({names::pin("web"): "1"});
-        });
-        shop.change("web", |spec| spec["rollout"] = rollout).await;
-        let _operator = shop.restarter().await;
-        assert_eq!(shop.status("web")["pods"]["summary"], "0/0 (1 pinned)");
-        shop.settle(2).await;
-        shop.becomes_available("one").await;
-        shop.becomes_available("two").await;
-        pass(700).await;
-        assert_eq!(shop.published(), "r2 x: 2", "control");
-        // Revision 3 never proves good, so it is not what comes back.
-        shop.settle(3).await;
-        shop.settle(4).await;
-        pass(620).await;
-        assert_eq!(shop.published(), "r5 x: 2");
-        shop.shows("Ready", "Deployment one was not available within 10m");
-        pass(700).await;
-        assert_eq!(shop.restarts("web"), "one Failed 5, two Unchanged 2");
-    }
+    unavailable_workload(json!({"strategy": "Canary", "steps": [{"pods": 1}]})).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "the nightly tests repeat the test of a Canary with the other strategies"]
+async fn an_unavailable_workload_rolls_any_strategy_back() {
+    unavailable_workload(json!({})).await;
+    unavailable_workload(json!({"strategy": "Quorum"})).await;
+}
+
+async fn unavailable_workload(rollout: Value) {
+    let shop = Shop::with_deployments(&["one", "two"]);
+    shop.api.edit(&format!("{PODS}/a"), |pod| {
+        pod["metadata"]["annotations"] = json!({names::pin("web"): "1"});
+    });
+    shop.change("web", |spec| spec["rollout"] = rollout).await;
+    let _operator = shop.restarter().await;
+    assert_eq!(shop.status("web")["pods"]["summary"], "0/0 (1 pinned)");
+    shop.settle(2).await;
+    shop.becomes_available("one").await;
+    shop.becomes_available("two").await;
+    pass(700).await;
+    assert_eq!(shop.published(), "r2 x: 2", "control");
+    // Revision 3 never proves good, so it is not what comes back.
+    shop.settle(3).await;
+    shop.settle(4).await;
+    pass(620).await;
+    assert_eq!(shop.published(), "r5 x: 2");
+    shop.shows("Ready", "Deployment one was not available within 10m");
+    pass(700).await;
+    assert_eq!(shop.restarts("web"), "one Failed 5, two Unchanged 2");
 }
 
 #[tokio::test(start_paused = true)]

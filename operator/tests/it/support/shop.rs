@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_crds::{head::Head, names};
+use quorate_operator::Settings;
 use quorate_testing::api_server::ApiServer;
 use serde_json::{Value, json};
 use tokio::{net::TcpListener, task::JoinSet};
@@ -16,6 +17,15 @@ pub const REPLICAS: &str = "/apis/quorate.io/v1alpha1/namespaces/shop/configrepl
 /// Lets virtual time pass.
 pub async fn pass(seconds: u64) {
     tokio::time::sleep(Duration::from_secs(seconds)).await;
+}
+
+/// The settings of an operator without coordination, whose timers would wake the whole operator in
+/// each virtual second.
+pub fn for_configs() -> Settings {
+    Settings {
+        disable_coordination: true,
+        ..vec!["shop".to_owned()].into()
+    }
 }
 
 pub struct Shop {
@@ -33,15 +43,17 @@ impl Shop {
         shop
     }
 
-    /// Starts an operator, which ends when the result is dropped.
+    /// Starts an operator for configs, which ends when the result is dropped.
     pub async fn operator(&self) -> JoinSet<anyhow::Result<()>> {
+        self.operator_with(for_configs()).await
+    }
+
+    /// Starts an operator that also serves locks, counters, queues and ClusterQuorums.
+    pub async fn whole_operator(&self) -> JoinSet<anyhow::Result<()>> {
         self.operator_with(vec!["shop".to_owned()].into()).await
     }
 
-    pub async fn operator_with(
-        &self,
-        settings: quorate_operator::Settings,
-    ) -> JoinSet<anyhow::Result<()>> {
+    pub async fn operator_with(&self, settings: Settings) -> JoinSet<anyhow::Result<()>> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let mut task = JoinSet::new();
         task.spawn(quorate_operator::run(
