@@ -22,9 +22,12 @@ GO_TUNING := GOGC=300
 LONGEST := --long 'quorate-tests pods' --long 'quorate-tests it' --long 'quorate-tour it' \
   --long 'quorate-simulator it' --long 'quorate-faults it' --long 'quorate-cli it' \
   --long 'quorate-twins it' --long 'quorate-coordination it'
+# The leases of this test need a responsive machine.
+ALONE := --alone 'quorate-tests it=local_api::clients::holders_stop_before_their_successors_begin'
 # With TEST=NAME, only tests whose names contain it, also among those that are left to `make soak`.
-RUN = $(GO_TUNING) $(SUITE) --jobs $(JOBS) $(THREADS) $(LONGEST) --report target/suite/report.json \
-  --skipped target/skipped $(if $(TEST),--filter $(TEST) --with-ignored quorate-tests)
+RUN = $(GO_TUNING) $(SUITE) --jobs $(JOBS) $(THREADS) $(LONGEST) $(ALONE) \
+  --report target/suite/report.json --skipped target/skipped \
+  $(if $(TEST),--filter $(TEST) --with-ignored quorate-tests)
 # Tests of the plugin that need an API server are in modules named cluster, and those that need
 # programs of other languages in modules named readers. The simulator's seeds would take longer than
 # all the rest.
@@ -36,11 +39,12 @@ KUBE := tests/cluster/build.sh control-plane >/dev/null
 # said why not.
 PREBUILT := $(if $(KUBEBUILDER_ASSETS),,KUBEBUILDER_ASSETS=$$(hack/prebuilt.sh kubernetes 2>/dev/null))
 # They are not optimized. With PROFILE=dev, they share the build of `make test-all` instead.
-QUICK_PROFILE := $(if $(filter dev,$(PROFILE)),dev,quick)
-QUICK := $(subst dev,debug,$(QUICK_PROFILE))
-QUICK_MESSAGES := target/suite/quick-messages.json
-SHIPPED := crds client http-server local-api injection resolve resolver coordination telemetry \
-  operator sidecar cli
+SHARES_BUILD := $(filter dev,$(PROFILE))
+QUICK := $(if $(SHARES_BUILD),debug,quick)
+QUICK_MESSAGES := $(if $(SHARES_BUILD),$(MESSAGES),target/suite/quick-messages.json)
+# The shipped crates, the tour, and the test runner.
+QUICK_PACKAGES := $(addprefix quorate-,crds client http-server local-api injection resolve \
+  resolver coordination telemetry operator sidecar cli tour suite)
 # After the control plane, because both share packages that are compiled once.
 NODE := tests/cluster/build.sh node >/dev/null
 # After it too. Their tests report a failure.
@@ -97,15 +101,17 @@ restored: # restores libraries that this machine has built before, if this clone
 	@hack/cache.sh restore-rust
 	@mkdir -p target/suite
 
-.PHONY: restored-quick build-quick test-quick test-all
+.PHONY: restored-quick build-demo build-quick test-quick test-all
 restored-quick:
 	@hack/cache.sh restore-rust $(QUICK)
 	@mkdir -p target/suite
 
-demo: tools restored-quick ## a halted release, a config that becomes files, a canary, a lock and more; ACT=quorum uses three clusters, KUBECONFIG=… an existing one, KEEP=1 leaves it running
+build-demo: tools restored-quick
 	@echo "Building operator, sidecar and demo (takes a few minutes the first time)" >&2
 	@$(if $(KUBECONFIG),,$(PREBUILT)) $(TOGETHER) $(if $(KUBECONFIG),,'$(KUBE)') \
-	  '$(CARGO) build --profile $(QUICK_PROFILE) --workspace --bin quorate-operator --bin quorate-sidecar --bin demo $(if $(KEEP),--bin kubectl-quorate)'
+	  '$(CARGO) build --profile $(or $(SHARES_BUILD),quick) --workspace --bin quorate-operator --bin quorate-sidecar --bin demo $(if $(KEEP),--bin kubectl-quorate)'
+
+demo: build-demo ## a halted release, a config that becomes files, a canary, a lock and more; ACT=quorum uses three clusters, KUBECONFIG=… an existing one, KEEP=1 leaves it running
 	@$(if $(KUBECONFIG),,$(PREBUILT)) KEEP=$(KEEP) ACT=$(ACT) target/$(QUICK)/demo
 
 demo-stop: ## ends the demo that KEEP=1 left running
@@ -115,18 +121,19 @@ test: $(if $(TEST),test-all,test-quick) ## runs the quick tests of the shipped c
 
 build-quick: tools restored-quick
 	@$(PREBUILT) $(TOGETHER) \
-	  '$(CARGO) build --profile $(QUICK_PROFILE) $(patsubst %,-p quorate-%,$(SHIPPED) tour demo suite) --bins --tests --message-format=json-render-diagnostics >$(QUICK_MESSAGES)' \
+	  '$(CARGO) build --profile quick $(QUICK_PACKAGES:%=-p %) -p quorate-demo --bins --tests --message-format=json-render-diagnostics >$(QUICK_MESSAGES)' \
 	  '$(KUBE) && if tests/cluster/node.sh check >/dev/null; then $(HELM_PROGRAM) && $(NODE); fi'
-	@[ "$$(id -u)" != 0 ] || PROFILE=$(QUICK_PROFILE) hack/release/static.sh >/dev/null
-	@hack/cache.sh save-rust $(QUICK) || echo "The libraries of Rust are not saved for other clones" >&2
+	@[ "$$(id -u)" != 0 ] || PROFILE=quick hack/release/static.sh >/dev/null
+	@hack/cache.sh save-rust quick || echo "The libraries of Rust are not saved for other clones" >&2
 
-test-quick: build-quick
-	@$(PREBUILT) $(GO_TUNING) hack/quick-tests.sh target/$(QUICK) --jobs $(JOBS) $(PURE) $(QUICK_MESSAGES)
+test-quick: $(if $(SHARES_BUILD),build-test,build-quick)
+	@$(PREBUILT) $(GO_TUNING) hack/quick-tests.sh target/$(QUICK) --jobs $(JOBS) $(PURE) \
+	  $(QUICK_PACKAGES:%=--package %) $(QUICK_MESSAGES)
 
-# Builds programs and tests once, and the Go programs at the same time. The static programs are
-# linked last, since tests run those that they replace.
+# Builds programs, tests and the demo once, and the Go programs at the same time. The static
+# programs are linked last, since tests run those that they replace.
 build-test: tools restored
-	@$(TOGETHER) '$(CARGO) build --workspace $(UNTESTED) --bins --tests --examples $(NOTED)' '$(KUBE) && $(HELM_PROGRAM) && $(NODE) && $(GO_CLIENTS)' '$(FOR_FEW)'
+	@$(TOGETHER) '$(CARGO) build --workspace --exclude quorate-bench --bins --tests --examples $(NOTED)' '$(KUBE) && $(HELM_PROGRAM) && $(NODE) && $(GO_CLIENTS)' '$(FOR_FEW)'
 	@[ "$$(id -u)" != 0 ] || hack/release/static.sh >/dev/null
 	@hack/cache.sh save-rust || echo "The libraries of Rust are not saved for other clones" >&2
 	@hack/skew.sh >/dev/null || true # after the libraries are saved; its test reports a failure
@@ -229,10 +236,13 @@ scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs
 bench-resolve: ## measures resolving 10, 1,000 and 100,000 keys, and what a worker process adds
 	$(CARGO) bench -p quorate-resolve -p quorate-resolver -p quorate-bench --bench resolve --bench worker
 
-soak: $(if $(PART),soak-$(PART),build-test) ## runs property tests and tests with faults a hundred times as long; QUORATE_SEED= repeats a run; PART=fresh only runs demo and test in a new clone with empty caches; PART=tenant runs a hostile tenant beside a good one instead, for QUORATE_SOAK=600 seconds
+soak: $(if $(PART),soak-$(PART),build-test) ## runs property tests and tests with faults a hundred times as long; QUORATE_SEED= repeats a run; PART=nightly only repeats the tests of each commit with more seeds, applications and releases; PART=fresh only runs demo and test in a new clone with empty caches; PART=tenant runs a hostile tenant beside a good one instead, for QUORATE_SOAK=600 seconds
 	@$(if $(PART),:,hack/soak.sh)
 
-.PHONY: soak-fresh
+.PHONY: soak-nightly soak-fresh
+soak-nightly: build-test
+	@$(GO_TUNING) hack/soak.sh nightly
+
 soak-fresh:
 	@hack/fresh.sh
 
@@ -280,7 +290,7 @@ chart-check: build-test ## tests the chart: lint, every value toggle on a real A
 	@$(RUN) --package quorate-tests --filter chart:: $(MESSAGES)
 
 .PHONY: compat
-compat: build-test ## checks that all which a release offered or stored still works; RELEASE=NAME then records this commit as one, and raises the version
+compat: build-test ## checks that all which a release offered or stored still works; REPLAYS=all also replays the protected workloads of the middle releases; RELEASE=NAME then records this commit as one, and raises the version
 	@tests/compat/run.sh $(MESSAGES) $(RELEASE)
 
 manifest: ## writes the one-file install manifest to target/quorate.yaml

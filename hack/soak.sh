@@ -1,6 +1,9 @@
 #!/bin/bash
 # Runs the property tests, the models and the end-to-end tests with faults a hundred times as long
 # as usual. `make soak` builds them. Prints the seed. QUORATE_SEED repeats a run.
+#
+#   soak.sh nightly     only repeats the tests of each commit with more seeds, applications and
+#                       releases
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export QUORATE_SEED=${QUORATE_SEED:-$(od -An -N8 -tu8 /dev/urandom | tr -d ' ')}
@@ -22,6 +25,24 @@ soak() { # VARIABLE=VALUE PACKAGE TEST… [-TEST]: the last one not
   env "$variable" target/debug/suite "${options[@]}" --skipped target/skipped \
     target/suite/messages.json || failed+=("$variable $2 ${*:3}")
 }
+finish() {
+  echo
+  [ ${#failed[@]} != 0 ] || { echo "all passed with QUORATE_SEED=$QUORATE_SEED"; exit; }
+  echo "failed with QUORATE_SEED=$QUORATE_SEED:"
+  printf '  %s\n' "${failed[@]}"
+  exit 1
+}
+
+seed=QUORATE_SEED=$QUORATE_SEED
+soak "$seed" quorate-operator each_fault_of_each_call rolls_any_strategy_back
+soak PROPTEST_CASES=256 quorate-coordination locks_stay_exclusive tokens_rise_whatever redlock_never
+soak "$seed" quorate-tests viper_sees_each_change gunicorn_keeps_a_request
+soak DRILLS='pgbouncer: invalid value | Quorate,pgbouncer: good change' quorate-tests drills::recipes
+soak "$seed" quorate-twins more_scenarios
+target/debug/simulator --from 60 --seeds 120 || failed+=("make simulate FROM=60 SEEDS=120")
+REPLAYS=all tests/compat/run.sh target/suite/messages.json || failed+=("make compat REPLAYS=all")
+[ "${1:-}" != nightly ] || finish
+
 soak PROPTEST_CASES=25600 quorate-resolve properties::
 soak PROPTEST_CASES=5000 quorate-resolve readers::
 soak PROPTEST_CASES=20000 quorate-coordination lock_histories:: lock_state:: queue:: -relayed_
@@ -47,9 +68,10 @@ soak SKEW_BASE=a844831 quorate-tests skew::
 soak SKEW_BASE=6f9c403 quorate-tests skew::
 soak SKEW_BASE=e63575d quorate-tests skew::
 soak SKEW_BASE=4bc51ed quorate-tests skew::
+soak SKEW_BASE=6a448ce quorate-tests skew::
 soak PAGES_OF=releases quorate-tour readme::
-soak "QUORATE_SEED=$QUORATE_SEED" quorate-tour node_service::
-soak "QUORATE_SEED=$QUORATE_SEED" quorate-tests watchers::compared:: node::releases::
+soak "$seed" quorate-tour node_service::
+soak "$seed" quorate-tests watchers::compared:: node::releases::
 soak REQUESTS=5000 quorate-sim-api-server cluster::
 target/debug/with-cluster --node python3 -B -m unittest discover -v tests/spring || failed+=(tests/spring)
 make simulate SEEDS=10000 || failed+=("make simulate SEEDS=10000")
@@ -68,8 +90,4 @@ done
 tests/fuzz/run.sh 120 || failed+=("make fuzz")
 hack/fresh.sh || failed+=("make soak PART=fresh")
 
-echo
-[ ${#failed[@]} != 0 ] || { echo "all passed with QUORATE_SEED=$QUORATE_SEED"; exit; }
-echo "failed with QUORATE_SEED=$QUORATE_SEED:"
-printf '  %s\n' "${failed[@]}"
-exit 1
+finish

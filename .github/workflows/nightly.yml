@@ -5,6 +5,22 @@ on:
   workflow_dispatch:
 permissions: {contents: read}
 jobs:
+  repetitions:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+    - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      with: {persist-credentials: false, fetch-depth: 0} # for the commit in hack/skew-base
+    - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
+      with: {go-version: "1.26", cache-dependency-path: tests/cluster/go.sum}
+    - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
+      with:
+        path: |
+          ~/.cargo/registry
+          ~/.cache/quorate
+        key: "${{ runner.os }}-${{ hashFiles('Cargo.lock', 'rust-toolchain.toml', 'tests/cluster/go.sum') }}"
+    # More seeds, applications and releases. The node of the tests needs root.
+    - run: sudo --preserve-env=PATH,HOME make soak PART=nightly
   versions:
     runs-on: ubuntu-24.04
     timeout-minutes: 90

@@ -295,6 +295,7 @@ fn is_all_whole_and_in_order(log: &[String]) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "the nightly tests run it; watchdog reads the same changes, and `compared` has viper"]
 async fn viper_sees_each_change() {
     let viper = Watcher {
         name: "viper",
@@ -414,6 +415,7 @@ def application(request, respond):
 "#;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "the nightly tests run it; nginx reloads on the same signal"]
 async fn gunicorn_keeps_a_request_through_a_reload() {
     let Some(cluster) = cluster().await else {
         return;

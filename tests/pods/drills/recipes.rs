@@ -1,5 +1,5 @@
-//! Bad and good changes to the applications of docs/recipes. The test makes one for each mechanism
-//! and recipe. With the variable DRILLS, as in `make drills`, it makes all that contain its text.
+//! Bad and good changes to the applications of docs/recipes. The test makes one for each
+//! mechanism. With the variable DRILLS, as in `make drills`, it makes all that contain its text.
 
 mod observer;
 mod site;
@@ -175,7 +175,7 @@ async fn recipes_stop_bad_changes_and_pass_good_ones() {
         let chosen = rows(&drills).filter(|(way, drill)| choice.has(&drill.title(*way)));
         all.extend(chosen.map(|(way, drill)| (way, vec![drill])));
     } else {
-        for recipe in ["nginx", "prometheus", "haproxy", "pgbouncer"] {
+        for recipe in ["nginx", "prometheus", "haproxy"] {
             let quick = drills
                 .iter()
                 .filter(|drill| drill.quick && drill.recipe == recipe);

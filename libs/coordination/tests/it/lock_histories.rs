@@ -176,7 +176,7 @@ fn modes() -> impl Strategy<Value = Vec<Mode>> {
 }
 
 proptest! {
-    #![proptest_config(cases(256))]
+    #![proptest_config(cases(64))]
 
     #[test]
     fn locks_stay_exclusive_and_live_despite_faults(

@@ -466,7 +466,7 @@ fn check(env: &TestEnv) -> Result<(), String> {
 }
 
 proptest! {
-    #![proptest_config(cases(48))]
+    #![proptest_config(cases(16))]
 
     #[test]
     fn redlock_never_has_two_holders(seed: u64, members in 3..=5_usize) {

@@ -120,12 +120,11 @@
   recipe: pgbouncer
   change: {pool_mode = session: pool_mode = sesion}
   stoppedBy: Check
-  quick: true
 
 - {name: good change, recipe: nginx, change: &two {'"one"': '"two"'}, shows: two, quick: true}
 - {name: good change, recipe: prometheus, change: {30s: 45s}, shows: 45s, quick: true}
 - {name: good change, recipe: haproxy, change: {string one: string two}, shows: two, quick: true}
-- {name: good change, recipe: pgbouncer, change: {md5: scram-sha-256}, shows: SCRAM, quick: true}
+- {name: good change, recipe: pgbouncer, change: {md5: scram-sha-256}, shows: SCRAM}
 - {name: good change with a command, recipe: nginx, before: *command, change: *two, shows: two}
 - name: good change with metrics
   recipe: haproxy

@@ -19,9 +19,12 @@ fn simulate(arguments: &str) -> String {
 
 #[test]
 fn the_first_seeds_keep_all_promises() {
-    // As many as it takes for all of the following to happen. `make soak` runs far more.
-    // A crowd of holders is rare, so its first seed is added on its own.
-    let summary = simulate("--seeds=180") + &simulate("--from 302 --seeds 1");
+    // The nightly tests and `make soak` run far more. Some of the following is rare, so later seeds
+    // in which it happens are added on their own.
+    let mut summary = simulate("--seeds=60");
+    for seed in [76, 88, 100, 126, 140, 302] {
+        summary += &simulate(&format!("--from {seed} --seeds 1"));
+    }
     // A simulation in which nothing happens keeps all promises too.
     for happened in [
         "switches of files",
