@@ -71,6 +71,15 @@ impl Protected<'_> {
             let reason = format!("spec.workload: {} does not exist", choices.reference());
             failure(ProblemKind::SourceMissing, reason)
         };
+        // Only the run after the first revision knows what the workload has made of its sources.
+        // Until then the other workloads must wait, or they would try a shared change beside it.
+        let is_stopped = self.config.spec.suspend || self.config.spec.pin.is_some();
+        let gets_first_revision =
+            self.snapshot.head().is_none() && outcome.0.is_ok() && !is_stopped;
+        if gets_first_revision {
+            store.protections.amend(&key, |known| known.peer = None);
+            return Ok(outcome);
+        }
         for waiting in store.protections.set_peer(&key, peer) {
             store.queue.add(waiting);
         }

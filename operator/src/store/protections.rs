@@ -322,7 +322,7 @@ impl Protections {
     }
 
     /// What the other configs of a namespace have made of their sources; `None` for one that has
-    /// had no run.
+    /// had no run, or none since its first revision.
     #[must_use]
     pub fn peers_of(&self, config: &Key) -> Vec<Option<Arc<Peer>>> {
         let inner = self.inner.lock();

@@ -19,6 +19,7 @@ mod pods;
 mod restart;
 mod restores;
 mod rollouts;
+mod shared_change;
 mod silent_holders;
 mod stale_views;
 mod support;
