@@ -37,7 +37,7 @@ ${no_pods:-}  make test-all   the other end-to-end tests, chart and policies, gu
                   examples in comments, simulator, models, twins and fault rounds
   make compat     the interfaces and stored data of each release
   make check      formatting, linters and links
-  make soak       long random searches, and outages in real time
+  make soak       more seeds and applications, long random searches, and outages in real time
 END
 [ $status = 0 ] || printf '\nThe tests have FAILED, as listed above.\n'
 exit $status
