@@ -48,6 +48,12 @@ pub const BROKEN: &str = "broken";
 /// The annotation of a pod with a reload hook, whose status its scenario writes.
 pub const APPLICATION: &str = "application";
 
+/// The annotation with the key that a pod's application needs among the `keys` of its files.
+pub const NEEDS: &str = "needs";
+
+/// The annotation of such a pod whose reload hook refuses files without that key.
+pub const HOOK: &str = "quorate.io/notify-command";
+
 /// While a file of this name exists, all reload hooks refuse all files.
 pub const BROKEN_HOOKS: &str = "broken-hooks";
 
@@ -57,6 +63,15 @@ const TROUBLED: Duration = Duration::from_secs(40);
 /// Returns whether the pre-publish check of a pod accepts these values.
 pub fn accepts(pod: &str, values: &Value) -> bool {
     values["quality"] == "good" || values["quality"] == "mixed" && !is_picky(pod)
+}
+
+/// Returns whether these values have the key that an application needs, if it needs one.
+pub fn has_key(values: &Value, key: Option<&str>) -> bool {
+    key.is_none_or(|key| {
+        values["keys"]
+            .as_str()
+            .is_some_and(|keys| keys.contains(key))
+    })
 }
 
 /// Returns whether a pod rejects `mixed` content.
@@ -188,6 +203,9 @@ impl World {
             pod_name: name.to_owned(),
             pod_uid: uid.to_owned(),
             pins: pin.map(|pin| ("web".to_owned(), pin)).into_iter().collect(),
+            template: pod["metadata"]["labels"]["controller-revision-hash"]
+                .as_str()
+                .map(str::to_owned),
             ..OPTIONS.clone()
         };
         let trouble = Trouble {
@@ -200,12 +218,15 @@ impl World {
             pod_uid: Some(uid.to_owned()),
         };
         let has_hook = annotation(pod, APPLICATION).is_some();
+        let key = annotation(pod, HOOK)
+            .and(annotation(pod, NEEDS))
+            .map(str::to_owned);
         self.spawn(user, async move |link| {
             let mut shared = Shared::new(options, Arc::new(Boottime));
             if has_hook {
                 shared
                     .reload_hooks
-                    .push(LimitedHook::function(reload(link.name().to_owned())));
+                    .push(LimitedHook::function(reload(link.name().to_owned(), key)));
             } else {
                 shared.check = Some(check(link.name().to_owned(), trouble));
             }
@@ -255,15 +276,16 @@ fn check(pod: String, trouble: Trouble) -> Check {
     })
 }
 
-/// Returns the application's reload hook, which does not take `refused` content. It keeps a
-/// `sticky` value, and then refuses all files.
-fn reload(pod: String) -> Check {
+/// Returns the application's reload hook, which does not take `refused` content or files without
+/// its `key`. It keeps a `sticky` value, and then refuses all files.
+fn reload(pod: String, key: Option<String>) -> Check {
     let has_kept_a_value = AtomicBool::new(false);
     Box::new(move |_| {
         let text = fs::read_to_string(Path::new(&pod).join("web/app.json")).unwrap_or_default();
         let values: Value = text.parse().unwrap_or_default();
         has_kept_a_value.fetch_or(values["quality"] == "sticky", Ordering::Relaxed);
         let is_refused = text.contains("refused")
+            || !has_key(&values, key.as_deref())
             || has_kept_a_value.load(Ordering::Relaxed)
             || Path::new(BROKEN_HOOKS).exists()
             || !Database::accepts(

@@ -1,7 +1,7 @@
 //! Applications that refuse a reload, crash or lose their readiness, by a change or beside one.
 //! Nothing else fails, so each change has one right outcome.
 
-mod container;
+pub mod container;
 pub mod verdicts;
 
 use std::{collections::BTreeSet, time::Duration};
@@ -18,7 +18,7 @@ use crate::{
     world::World,
 };
 
-type Outcome = Result<(), String>;
+pub type Outcome = Result<(), String>;
 
 const FAILURES: [&str; 4] = ["crash", "late crash", "unready", "flapping"];
 
@@ -83,7 +83,7 @@ pub fn run(world: &mut World) {
     world.trace.check(&[&checks]);
 }
 
-fn status(world: &World) -> Value {
+pub fn status(world: &World) -> Value {
     world.get("DistributedConfig", "web")["status"].clone()
 }
 
@@ -93,7 +93,7 @@ fn has_reason(world: &World, type_: &str, reason: &str) -> bool {
     all.any(|one| one["type"] == type_ && one["reason"] == reason)
 }
 
-fn until(
+pub fn until(
     world: &mut World,
     (seconds, what): (u64, &str),
     holds: impl Fn(&World) -> bool,

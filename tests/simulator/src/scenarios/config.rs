@@ -68,15 +68,20 @@ pub fn edit_secret(world: &mut World) {
         .apply("secret", json!({"data": {"password": password}}));
 }
 
+/// Returns the password that the Secret has now.
+pub fn password(world: &World) -> String {
+    let secret = world.get("Secret", "secret");
+    let bytes = BASE64_STANDARD.decode(secret["data"]["password"].as_str().unwrap());
+    String::from_utf8(bytes.unwrap()).unwrap()
+}
+
 /// Returns the values that the layers have now, without the resolver's code.
 fn desired(world: &World) -> Value {
     let mut values = world.get("DistributedConfig", "web")["spec"]["layers"][0]["inline"].clone();
     if let Some(text) = world.get("ConfigMap", "source")["data"]["v.json"].as_str() {
         values["source"] = text.parse::<Value>().unwrap()["source"].take();
     }
-    let secret = world.get("Secret", "secret");
-    let password = BASE64_STANDARD.decode(secret["data"]["password"].as_str().unwrap());
-    values["password"] = String::from_utf8(password.unwrap()).unwrap().into();
+    values["password"] = password(world).into();
     values
 }
 

@@ -6,6 +6,7 @@ mod applications;
 mod calm;
 mod config;
 mod counters;
+mod deploys;
 mod locks;
 mod outages;
 mod protection;
@@ -20,7 +21,7 @@ use crate::world::World;
 
 type Scenario = (&'static str, fn(&mut World));
 
-pub const ALL: [Scenario; 12] = [
+pub const ALL: [Scenario; 13] = [
     ("rollouts", rollouts::run),
     ("workloads", workloads::run),
     ("locks", locks::run),
@@ -33,16 +34,18 @@ pub const ALL: [Scenario; 12] = [
     ("protection", protection::run),
     ("verdicts", applications::verdicts::run),
     ("sharing", sharing::run),
+    ("deploys", deploys::run),
 ];
 
 /// Returns the scenario of a seed. Rollouts have the most states, and so get the most seeds. The
 /// last 100 of each thousand are for verdicts and protected workloads, whose histories are long.
-/// Shared configs have the 50 before the middle.
+/// Shared configs have the 50 before the middle, and deploys have the 100 from 800 on.
 pub fn of(seed: u64) -> Scenario {
     const TURNS: [usize; 20] = [0, 1, 2, 0, 3, 0, 4, 5, 8, 6, 7, 1, 2, 0, 3, 0, 1, 5, 0, 2];
     match seed % 1000 {
         950.. => ALL[9],
         900.. => ALL[10],
+        800.. => ALL[12],
         450..500 => ALL[11],
         _ => ALL[TURNS[(seed % 20) as usize]],
     }

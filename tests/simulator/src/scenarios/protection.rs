@@ -1,7 +1,7 @@
 //! A workload with the annotation `quorate.io/protect`. People first do things whose results are
 //! known exactly, and then anything, under faults.
 
-mod controller;
+pub mod controller;
 mod kubelet;
 
 use std::{collections::BTreeMap, time::Duration};
@@ -50,7 +50,7 @@ pub fn run(world: &mut World) {
         good: edit(world, "good"),
     };
     team.deploy(world);
-    Controller::start(world, shape);
+    Controller::start(world, shape, controller::Delivery::Copies);
     kubelet::start(world);
     world.start_operators(&Settings {
         workload_kinds: vec![WorkloadKind::Deployment, WorkloadKind::StatefulSet],

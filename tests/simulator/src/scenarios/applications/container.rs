@@ -21,6 +21,48 @@ pub fn pod() -> Value {
     })
 }
 
+/// A pod as injection leaves it. Its application needs one key of its files. Without a reload hook
+/// that refuses other files, it watches them, and crashes on them.
+pub fn injected_pod(image: &str, key: &str, has_hook: bool) -> Value {
+    let mut pod = pod();
+    let (metadata, reload) = (
+        &mut pod["metadata"],
+        if has_hook {
+            node::HOOK
+        } else {
+            "quorate.io/watches-files"
+        },
+    );
+    metadata["labels"]["quorate.io/inject"] = "true".into();
+    for (name, value) in [
+        ("quorate.io/config", "web"),
+        (node::NEEDS, key),
+        (reload, "true"),
+    ] {
+        metadata["annotations"][name] = value.into();
+    }
+    pod["spec"]["nodeName"] = "node".into();
+    pod["spec"]["containers"][0]["image"] = image.into();
+    pod["spec"]["initContainers"] = json!([{"name": "quorate-sidecar", "restartPolicy": "Always"}]);
+    pod
+}
+
+pub fn image(pod: &Value) -> &str {
+    pod["spec"]["containers"][0]["image"].as_str().unwrap()
+}
+
+/// How the application of a pod takes these values.
+fn quality(pod: &Value, values: &Value) -> String {
+    match annotation(pod, node::HOOK) {
+        _ if node::has_key(values, annotation(pod, node::NEEDS)) => {
+            values["quality"].as_str().unwrap()
+        }
+        Some(_) => "bad start",
+        None => "crash",
+    }
+    .to_owned()
+}
+
 #[derive(Default)]
 struct Container {
     hash: String,
@@ -36,6 +78,8 @@ struct Container {
     /// The quality of the files when the present run began.
     started_on: String,
     is_hung: bool,
+    /// When an injected sidecar had its first files.
+    initialized_at: Option<i64>,
     reported: Value,
 }
 
@@ -123,13 +167,23 @@ impl Container {
             if self.ready.0 { "True" } else { "False" },
             time(self.ready.1),
         );
-        json!({
+        let mut status = json!({
             "phase": "Running",
             "conditions": [{"type": "Ready", "status": ready, "lastTransitionTime": since}],
             "containerStatuses": [
                 {"name": "app", "restartCount": restarts, "state": state, "lastState": last},
             ],
-        })
+        });
+        if let Some(at) = self.initialized_at {
+            let initialized =
+                json!({"type": "Initialized", "status": "True", "lastTransitionTime": time(at)});
+            status["conditions"]
+                .as_array_mut()
+                .unwrap()
+                .push(initialized);
+            status["initContainerStatuses"] = json!([{"name": "quorate-sidecar", "ready": true}]);
+        }
+        status
     }
 }
 
@@ -153,12 +207,13 @@ pub fn start(world: &mut World) {
                 .or_insert_with(|| Container {
                     start: now,
                     ready: (false, now),
+                    initialized_at: annotation(pod, node::NEEDS).map(|_| now),
                     ..Container::default()
                 });
             if container.hash != *hash {
                 container.hash.clone_from(hash);
                 let values = world.trace.values(hash);
-                container.quality = values["quality"].as_str().unwrap().into();
+                container.quality = quality(pod, &values);
                 container.password = values["password"].as_str().unwrap().into();
             }
             let is_locked_out = !node::Database::accepts(&container.password, node::Login::InProbe);

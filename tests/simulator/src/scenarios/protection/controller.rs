@@ -1,5 +1,5 @@
-//! The controllers of a Deployment and of a StatefulSet named `web`. Their pods pass the real
-//! admission of the operator.
+//! The controllers of a Deployment and of a StatefulSet named `web`. The pods of a protected
+//! workload pass the real admission of the operator.
 
 use std::{
     collections::BTreeMap,
@@ -41,6 +41,14 @@ impl Shape {
     }
 }
 
+/// How the pods get their settings.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Delivery {
+    Copies,
+    /// The template has the sidecar already.
+    Sidecar,
+}
+
 /// Returns the name of the version that a pod was made from.
 pub fn version(pod: &Value) -> &str {
     pod["metadata"]["labels"]["controller-revision-hash"]
@@ -50,6 +58,7 @@ pub fn version(pod: &Value) -> &str {
 
 pub struct Controller {
     shape: Shape,
+    delivery: Delivery,
     /// The template of each version, and how many pods it is to have.
     versions: BTreeMap<String, (Value, usize)>,
     /// The process that admits a pod.
@@ -58,9 +67,10 @@ pub struct Controller {
 }
 
 impl Controller {
-    pub fn start(world: &mut World, shape: Shape) {
+    pub fn start(world: &mut World, shape: Shape, delivery: Delivery) {
         let mut controller = Self {
             shape,
+            delivery,
             versions: BTreeMap::new(),
             admission: None,
             created: 0,
@@ -122,13 +132,24 @@ impl Controller {
     }
 
     fn update_in_order(&mut self, world: &mut World, current: &str, replicas: usize) {
+        let all = world.list("Pod");
+        let member = |ordinal| {
+            let mut pods = all.iter();
+            pods.find(|pod| meta(pod, "name").ends_with(&format!("-{ordinal}")))
+                .cloned()
+        };
         let pods: Vec<_> = (0..replicas)
-            .map(|n| world.get("Pod", &format!("web-{n}")))
+            .map(|ordinal| member(ordinal).unwrap_or_default())
             .collect();
         match pods.iter().position(|pod| !is_ready(pod)) {
             Some(ordinal) if pods[ordinal].is_null() => {
                 let owner = owner(&world.get("StatefulSet", "web"));
-                self.create(world, current, (format!("web-{ordinal}"), owner));
+                // The simulated node keeps a sidecar's files under the name of its pod.
+                let name = match self.delivery {
+                    Delivery::Copies => format!("web-{ordinal}"),
+                    Delivery::Sidecar => format!("web-{}-{ordinal}", self.created),
+                };
+                self.create(world, current, (name, owner));
             }
             Some(_) => {}
             None => {
@@ -196,6 +217,12 @@ impl Controller {
         pod["metadata"]["labels"]["controller-revision-hash"] = version.into();
         pod["metadata"]["ownerReferences"] = json!([owner]);
         self.created += 1;
+        if self.delivery == Delivery::Sidecar {
+            world.api("Pod").apply(&name, pod);
+            return world
+                .api("Pod")
+                .set_status(&name, json!({"phase": "Pending"}));
+        }
         let has_webhook = !world.running("operator").is_empty();
         self.admission = Some(world.spawn(user("webhook"), async move |link| {
             let (limit, sent) = (Duration::from_secs(5), pod.clone());

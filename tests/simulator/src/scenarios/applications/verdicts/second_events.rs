@@ -3,7 +3,6 @@
 
 use std::fs;
 
-use base64::prelude::{BASE64_STANDARD, Engine};
 use quorate_sim_kernel::now;
 use quorate_testing::require;
 use serde_json::{Value, json};
@@ -35,9 +34,7 @@ impl Stage<'_> {
     }
 
     fn password(&self) -> String {
-        let secret = self.world.get("Secret", "secret");
-        let bytes = BASE64_STANDARD.decode(secret["data"]["password"].as_str().unwrap());
-        String::from_utf8(bytes.unwrap()).unwrap()
+        config::password(self.world)
     }
 
     fn make_the_secret_independent(&mut self) {

@@ -1,0 +1,150 @@
+//! What a seed draws for a deploy.
+
+use serde_json::{Value, json};
+
+use super::{FIRST, Version};
+use crate::{dice, scenarios::protection::controller::Shape};
+
+/// The rules of the config.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Rules {
+    Canary,
+    CanaryWithoutGate,
+    Immediate,
+    Quorum,
+    Absent,
+}
+
+/// What follows a deploy, after so many seconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sequel {
+    Nothing,
+    Rollback {
+        after: u64,
+    },
+    Correction {
+        after: u64,
+    },
+    Outage {
+        after: u64,
+    },
+    Rotation {
+        after: u64,
+    },
+    /// Two new passwords while a bad deploy is stuck, and then its correction.
+    RotationsWhileStuck,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Plan {
+    pub shape: Shape,
+    pub replicas: usize,
+    pub rules: Rules,
+    /// Whether a reload hook refuses files that lack the key. Otherwise the application crashes.
+    pub has_hook: bool,
+    pub next: Version,
+    pub is_template_first: bool,
+    /// The seconds between the two writes.
+    pub gap: u64,
+    pub sequel: Sequel,
+    /// Whether the usual faults of the simulator strike during the deploy.
+    pub has_faults: bool,
+}
+
+impl Rules {
+    pub fn has_health_gate(self) -> bool {
+        matches!(self, Self::Canary | Self::Immediate | Self::Quorum)
+    }
+
+    pub fn is_canary(self) -> bool {
+        matches!(self, Self::Canary | Self::CanaryWithoutGate)
+    }
+}
+
+impl Plan {
+    pub fn random() -> Self {
+        use Rules::{Absent, Canary, CanaryWithoutGate, Immediate, Quorum};
+        let rules = dice::pick(&[
+            Canary,
+            Canary,
+            Canary,
+            CanaryWithoutGate,
+            Immediate,
+            Quorum,
+            Absent,
+        ]);
+        let (needs, keys) = dice::pick(&[
+            ("old", "old"),
+            ("new", "old new"),
+            ("new", "new"),
+            ("new", "new"),
+        ]);
+        let is_bad = rules.has_health_gate() && dice::chance(0.4);
+        let next = Version {
+            image: "web:2",
+            needs,
+            keys,
+            quality: if is_bad { "crash" } else { "good" },
+        };
+        Self {
+            shape: dice::pick(&[
+                Shape::Rolling,
+                Shape::Rolling,
+                Shape::Recreate,
+                Shape::StatefulSet,
+                Shape::StatefulSet,
+            ]),
+            replicas: dice::pick(&[1, 2, 3, 3]),
+            rules,
+            has_hook: dice::chance(0.4),
+            next,
+            is_template_first: dice::chance(0.35),
+            gap: dice::pick(&[0, 0, 2, 12]),
+            sequel: sequel(next),
+            has_faults: dice::chance(0.3),
+        }
+    }
+
+    pub fn is_good(self) -> bool {
+        self.next.quality == "good"
+    }
+
+    pub fn rollout(self) -> Value {
+        let gates = json!([{"name": "up", "podsReady": {}}]);
+        match self.rules {
+            Rules::Canary => json!({"strategy": "Canary", "stepBakeTime": "15s"}),
+            Rules::CanaryWithoutGate => {
+                json!({"strategy": "Canary", "steps": [{"pods": 1, "bakeTime": "15s"}]})
+            }
+            Rules::Immediate => json!({"bakeTime": "15s", "gates": gates}),
+            Rules::Quorum => json!({"strategy": "Quorum", "bakeTime": "15s", "gates": gates}),
+            Rules::Absent => Value::Null,
+        }
+    }
+}
+
+fn sequel(next: Version) -> Sequel {
+    use Sequel::{Correction, Nothing, Outage, Rollback, Rotation, RotationsWhileStuck};
+    let (soon, late) = (dice::pick(&[0, 2, 6]), 120);
+    let by_a_person = [
+        Rollback { after: soon + 4 },
+        Rollback { after: late },
+        Correction { after: late },
+    ];
+    let others: &[Sequel] = if next.quality == "good" {
+        &[
+            Nothing,
+            Nothing,
+            Nothing,
+            Rotation { after: soon },
+            Rotation { after: soon },
+            Outage { after: soon },
+        ]
+    } else if next.needs == FIRST.needs {
+        &[Nothing; 4]
+    } else {
+        // The new version cannot use the old settings either, so only a person can end this.
+        &[RotationsWhileStuck]
+    };
+    dice::pick(&[&by_a_person, others].concat())
+}
