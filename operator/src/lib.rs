@@ -8,6 +8,8 @@
 //! 4. [`apply`] writes the action, and [`protection`] carries out the plan.
 //! 5. [`status`] computes the config's status and events.
 //!
+//! [`decide`] and [`status`] are modules of the crate `quorate-judge`, which does no I/O.
+//!
 //! A run depends only on the current state, not on past events, so it can be repeated at any time.
 //! [`controller`] starts the runs, and [`store`] holds what is known between them.
 
@@ -18,11 +20,9 @@ pub mod apply;
 pub mod clusters;
 pub mod compat;
 pub mod controller;
-pub mod decide;
 pub mod egress;
 pub mod gates;
 pub mod inventory;
-mod key;
 pub mod lock_reclaim;
 mod namespace_limit;
 pub mod notify;
@@ -31,18 +31,15 @@ mod operator;
 pub mod options;
 pub mod outputs;
 pub mod protection;
-mod reason;
 pub mod resolvers;
 pub mod revisions;
 pub mod server;
-pub mod status;
 pub mod store;
 pub mod volume_refresh;
 pub mod webhook;
 pub mod workloads;
 
 pub use controller::{Settings, run};
-pub use key::Key;
 pub use namespace_limit::NamespaceLimit;
 pub use operator::Operator;
-pub use reason::Reason;
+pub use quorate_judge::{Key, Reason, decide, status};

@@ -120,7 +120,7 @@ async fn strong_reads(
         store
             .replicas(&Key::of(config))
             .is_empty()
-            .then(|| Assessment::Unreported(Instant::now()))
+            .then(|| Assessment::Unreported(Instant::now().into_std()))
     };
     snapshot.assessment = snapshot.published().zip(assessment);
     store.keep_assessment(&Key::of(config), snapshot, is_listed);
@@ -219,6 +219,6 @@ pub(super) fn expected_assessment(
         inputs
             .replicas
             .is_empty()
-            .then(|| Assessment::Unreported(Instant::now()))
+            .then(|| Assessment::Unreported(Instant::now().into_std()))
     }
 }

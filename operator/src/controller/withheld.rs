@@ -14,6 +14,7 @@ use crate::{
     api::call,
     observe::{ReadError, configs},
     status,
+    store::WithheldReason,
 };
 
 /// The delay while the watch has not shown the newest version of the config.
@@ -43,7 +44,11 @@ pub(super) async fn run(operator: &Operator, key: &Key) -> Result<Option<Duratio
     };
     let StatusOnly { status: old } = serde_json::from_str(raw.json()).unwrap_or_default();
     drop(raw);
-    let Some(status) = status::withheld(old, &withheld, store.budget(), Timestamp::now()) else {
+    let limit = match withheld.reason {
+        WithheldReason::TooLarge => quorate_client::MAX_OBJECT_WEIGHT,
+        _ => store.budget(),
+    };
+    let Some(status) = status::withheld(old, &withheld, limit, Timestamp::now()) else {
         return Ok(None);
     };
     tracing::warn!(config = %key, reason = ?withheld.reason, "a config is not read; its published Secret stays unchanged");

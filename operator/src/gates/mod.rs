@@ -16,7 +16,7 @@ mod prometheus;
 use std::{path::Path, sync::Arc, time::Duration};
 
 use http::{
-    HeaderMap, StatusCode,
+    HeaderMap,
     header::{AUTHORIZATION, HOST},
     uri::Authority,
 };
@@ -37,7 +37,8 @@ use self::{
 use crate::egress::{Allowlist, Connector, ProxyConnector};
 
 pub use metrics::Readings;
-pub use pods::{Endpoints, Pods, Subject};
+pub use pods::{Pods, Subject};
+pub use quorate_judge::observed::{Endpoints, GateError, GateResult};
 
 /// The default time limit for a response.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -49,9 +50,6 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// Services.
 const CLUSTER_CA_FILE: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
 
-/// The result of a check, with what it has measured if that may be revealed.
-pub type GateResult = Result<Option<String>, GateError>;
-
 /// One check of a gate.
 #[derive(Clone, Copy)]
 pub struct Check<'a> {
@@ -61,133 +59,6 @@ pub struct Check<'a> {
     pub pods: &'a Pods,
     /// What earlier checks have read.
     pub readings: &'a Readings,
-}
-
-/// Why a gate has not passed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum GateError {
-    /// The operator cannot use TLS.
-    #[error("TLS cannot be set up: {0}")]
-    Tls(String),
-    /// The object of `secretRef` or `caRef` cannot be used.
-    #[error("{object} {problem}")]
-    Reference {
-        /// Kind and name.
-        object: String,
-        /// What is wrong with the object.
-        problem: String,
-    },
-    /// The URL is not one of HTTP or HTTPS.
-    #[error("{host} is not an http:// or https:// address")]
-    Address {
-        /// The URL without its query.
-        host: String,
-    },
-    /// There was no response.
-    #[error("{host} cannot be reached: {reason}")]
-    Unreachable {
-        /// The URL without its query.
-        host: String,
-        /// The error with its causes.
-        reason: String,
-    },
-    /// There was no response in time.
-    #[error("{host} did not answer within {} s", limit.as_secs_f64())]
-    TimeOut {
-        /// The URL without its query.
-        host: String,
-        /// The time limit.
-        limit: Duration,
-    },
-    /// The response lacks the text of `contains`.
-    #[error("{url} answered without the expected text")]
-    Text {
-        /// The URL without its query, or a port.
-        url: String,
-    },
-    /// The pods that have the revision fail more of their requests than the others.
-    #[error("{0}")]
-    Worse(String),
-    /// They may, but it is too early to tell. This is no failure, and prolongs the bake time.
-    #[error("the errors may be a burst; {0}")]
-    Suspect(String),
-    /// Their requests fail, and no other pod shows whether the revision is the cause.
-    #[error("requests fail, and no pod without the change shows why; {0}")]
-    Failing(String),
-    /// The pods without the revision fail too, since the trial began. This is no failure, and the
-    /// bake time begins anew.
-    #[error("the old pods fail too; {0}")]
-    Shared(String),
-    /// The check says nothing about the revision. This is no failure.
-    #[error("{0}")]
-    Inconclusive(String),
-    /// The response has another status than expected.
-    #[error("{url} answered {status}{hint}")]
-    Status {
-        /// The gate's URL.
-        url: String,
-        /// The response's status.
-        status: StatusCode,
-        /// What to know about this status.
-        hint: &'static str,
-    },
-    /// The response is not one of Prometheus.
-    #[error("{url} did not answer with JSON")]
-    NotJson {
-        /// The gate's URL.
-        url: String,
-    },
-    /// The query returns something that cannot be compared with the bounds.
-    #[error("the query returns {0}")]
-    Result(String),
-    /// The query returns a value out of bounds.
-    #[error("the query returns {} {bound}", .value.as_ref().map_or("a value".into(), |value| format!("{value},")))]
-    OutOfBounds {
-        /// The value if it may be revealed.
-        value: Option<String>,
-        /// The bound: `above max 0.5`.
-        bound: String,
-    },
-    /// The gate is about pods, and there are none.
-    #[error("no pod has the change")]
-    NoPods,
-    /// A pod gave no answer.
-    #[error("pod {name}: {problem}")]
-    Silent {
-        /// The pod's name.
-        name: String,
-        /// What the request met.
-        problem: String,
-    },
-    /// A pod did not answer as expected.
-    #[error("pod {name}: {problem}")]
-    Pod {
-        /// The pod's name.
-        name: String,
-        /// What the request met.
-        problem: String,
-    },
-}
-
-impl GateError {
-    /// The pod or the address that has given no answer at all.
-    #[must_use]
-    pub fn silent_party(&self) -> Option<&str> {
-        match self {
-            Self::Silent { name, .. } => Some(name),
-            Self::Unreachable { host, .. } | Self::TimeOut { host, .. } => Some(host),
-            _ => None,
-        }
-    }
-
-    /// Whether it counts against the gate's `failureLimit`.
-    #[must_use]
-    pub const fn is_failure(&self) -> bool {
-        !matches!(
-            self,
-            Self::Inconclusive(_) | Self::Suspect(_) | Self::Failing(_) | Self::Shared(_)
-        )
-    }
 }
 
 /// An HTTP client for gates.

@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tower::ServiceExt;
 
 use super::{
-    GateError, GateResult,
+    Endpoints, GateError, GateResult,
     call::{Caller, get, unexpected, without_parameters},
 };
 use crate::egress::{Connector, describe_failure};
@@ -51,15 +51,6 @@ pub struct Subject {
     pub address: Option<IpAddr>,
     /// What the pod offers to gates.
     pub endpoints: Endpoints,
-}
-
-/// What a pod offers to gates by its annotations.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Endpoints {
-    /// Scheme, port and path of its metrics.
-    pub metrics: Option<(Scheme, u16, String)>,
-    /// The port of its sidecar, if it names a gate command.
-    pub command: Option<u16>,
 }
 
 impl Subject {

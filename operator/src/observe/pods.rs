@@ -13,6 +13,7 @@ use kube::{
     core::Selector,
 };
 use quorate_client::Raw;
+use quorate_coordination::Lamport;
 use quorate_crds::{
     ActiveRollout, ConfigReplica, DistributedConfig, Phase, Placement, RestartState, RollbackCause,
     Rollout, RolloutControl, Step, names,
@@ -108,6 +109,13 @@ pub fn rollout_inputs(
     });
     let living: BTreeSet<&String> = pods.iter().map(|pod| &pod.uid).collect();
     replicas.retain(|uid, _| living.contains(uid));
+    // A forged stamp must not exhaust the clock.
+    let now = Timestamp::now();
+    for report in replicas.values_mut() {
+        if !Lamport::is_plausible(report.lamport, now) {
+            report.lamport = 0;
+        }
+    }
     let volume_pods = store.volume_pods(&key).into_iter();
     let notified_revisions = volume_pods
         .filter_map(|pod| Some((pod.uid.clone(), pod.notified_revision(&key.name)?)))
@@ -171,7 +179,7 @@ pub fn rollout_inputs(
         }),
         changed_by: store.changed_by(&key),
         term: store.term(),
-        now: Timestamp::now(),
+        now,
         times: Times::scaled(store.time_scale),
         relisted: false,
         published_is_assessed: false,
@@ -186,7 +194,7 @@ pub fn rollout_inputs(
             !store.pods_are_outdated(&key) && is_good(config, snapshot, &inputs)
         }
         Some(Assessment::Unreported(at)) => {
-            at.elapsed() < UNREPORTED_AGE && store.replicas(&key).is_empty()
+            Instant::from_std(at).elapsed() < UNREPORTED_AGE && store.replicas(&key).is_empty()
         }
         None => false,
     };

@@ -47,7 +47,7 @@ pub async fn reconcile(
     store.amend_delivery(config, |known| {
         known.outputs.clone_from(&outputs);
         known.pass = Some(OutputPass {
-            began: Instant::now(),
+            began: Instant::now().into_std(),
             is_open: true,
             is_outdated: false,
         });
@@ -85,7 +85,7 @@ fn wait(known: &Delivery, config: &DistributedConfig, revision: i64) -> Option<D
         RETRY_INTERVAL
     };
     interval
-        .checked_sub(pass.began.elapsed())
+        .checked_sub(Instant::from_std(pass.began).elapsed())
         .filter(|wait| !wait.is_zero())
 }
 

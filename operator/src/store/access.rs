@@ -4,23 +4,12 @@ use std::{collections::BTreeSet, time::Duration};
 
 use tokio::time::Instant;
 
-use super::Store;
-use crate::{Key, Reason};
+use super::{AccessStatus, Store};
+use crate::Key;
 
 /// The delay between a change of a Role or RoleBinding and its check. It limits the rate of a fight
 /// with another controller.
 const REPAIR_DELAY: Duration = Duration::from_secs(1);
-
-/// The content of the condition AccessGranted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AccessStatus {
-    /// Whether exactly the `ServiceAccounts` in `spec.access` have access.
-    pub granted: bool,
-    /// The condition's reason.
-    pub reason: Reason,
-    /// The condition's message.
-    pub message: String,
-}
 
 /// The result of the last check.
 #[derive(Clone, Debug, PartialEq, Eq)]

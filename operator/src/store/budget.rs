@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use kube::api::ObjectMeta;
 
-use super::{Inner, Store};
+use super::{Inner, Store, Withheld, WithheldReason};
 use crate::{Key, Reason};
 
 /// The default of `--namespace-budget-mib`.
@@ -13,39 +13,6 @@ pub const DEFAULT_BUDGET_MIB: u16 = 32;
 
 /// The most that a pin or a suspension adds to a config's weight.
 const SMALL_CHANGE: usize = 4096;
-
-/// A config that exists, but whose spec the operator does not hold. Its head stays as it is, and it
-/// is unknown, not missing, to the configs that refer to it.
-#[derive(Clone, Debug)]
-pub struct Withheld {
-    /// Name, namespace, uid, resourceVersion and generation.
-    pub identity: ObjectMeta,
-    /// Why the spec is not held.
-    pub reason: WithheldReason,
-}
-
-/// Why the operator does not hold a config.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum WithheldReason {
-    /// The namespace's budget has no room for this weight.
-    OverBudget(usize),
-    /// The config is too large for any budget.
-    TooLarge,
-    /// The config cannot be parsed.
-    Unreadable,
-    /// The spec has this field or value, which only a newer version knows.
-    Unsupported(String),
-}
-
-impl From<&WithheldReason> for Reason {
-    fn from(reason: &WithheldReason) -> Self {
-        match reason {
-            WithheldReason::OverBudget(_) | WithheldReason::TooLarge => Self::OverBudget,
-            WithheldReason::Unreadable => Self::Unreadable,
-            WithheldReason::Unsupported(_) => Self::Unsupported,
-        }
-    }
-}
 
 /// The limit, and what each namespace uses of it.
 pub(super) struct Budgets {

@@ -18,32 +18,24 @@ mod budget;
 mod delivery;
 mod failures;
 mod heads;
-pub mod health;
 mod holds;
 mod inputs;
 mod inspections;
 mod milestone;
 pub mod outputs;
-pub mod peers;
-pub mod plain_pods;
 pub mod pod_watch;
-mod pods;
 pub mod protections;
-mod published;
 pub mod refusals;
 mod replicas;
 mod rollout;
 mod selected;
-mod snapshot;
 mod sources;
 mod stand_down;
 pub mod starting_pods;
 mod users;
-mod versions;
 pub mod volume_pods;
 mod work_queue;
 mod workloads;
-mod writes;
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
@@ -71,38 +63,24 @@ use self::{
 };
 use crate::{Key, NamespaceLimit};
 
-pub use access::{AccessStatus, AccessWatch, CachedAccess, Drift};
+pub use access::{AccessWatch, CachedAccess, Drift};
 pub use assessments::Assessments;
+pub use budget::DEFAULT_BUDGET_MIB;
 pub(crate) use budget::is_same_spec;
-pub use budget::{DEFAULT_BUDGET_MIB, Withheld, WithheldReason};
-pub use delivery::{Checks, Delivery, OUTPUT_INTERVAL, OutputPass, SteadyClock};
+pub use delivery::{OUTPUT_INTERVAL, SteadyClock};
 pub use failures::{Failures, STATUS_INTERVAL, shows_failure};
 pub use holds::Verdict;
 pub use inputs::{InputSecrets, KnownInputs};
 pub use inspections::Surveys;
-pub use pods::{Pod, Reload, ReplicaReport};
 pub use protections::Protections;
-pub use published::{Published, versioned, watched};
-pub use quorate_crds::Refuser;
+// The store holds the facts that the judge reads.
+pub use quorate_judge::observed::*;
 pub use replicas::ReplicaListing;
-pub use rollout::{GateState, OldAnswers, StepState};
-pub use selected::{Collector, Member, Members, Outdated, Size};
-pub use snapshot::{
-    ArchiveFailure, Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead,
-    PublishedHead, Version,
-};
-pub use sources::{SourceChange, SourceContent, SourceSnapshot, SourceWrite, Unfetched, Writer};
-pub use users::Family;
-pub use versions::{
-    Batch, Deployer, Limit, ObservedWorkload, RestartCost, ShownVerdict, TemplateId,
-    TemplateVersion, Wait,
-};
+pub use rollout::StepState;
+pub use selected::{Collector, Outdated};
+pub use sources::Unfetched;
 pub use volume_pods::VolumePod;
 pub use work_queue::{MAX_RUNS_OF_NAMESPACE, Priority, WorkQueue};
-pub use workloads::{
-    Availability, Marks, Succession, Template, TemplateKind, Templates, WorkloadsUnknown,
-};
-pub use writes::{LastWrite, Tool};
 
 /// How many events are remembered for each config. A status that shows an event ends the need.
 const REMEMBERED_EVENTS: usize = 16;
@@ -502,21 +480,6 @@ fn observed_generation(config: &DistributedConfig) -> Option<i64> {
 
 fn event_id(name: &str) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(name)
-}
-
-pub(crate) fn config_ref(key: &Key) -> SourceRef {
-    SourceRef {
-        kind: SourceKind::DistributedConfig,
-        namespace: key.namespace.clone(),
-        name: key.name.clone(),
-    }
-}
-
-pub(crate) fn key_of(config: &SourceRef) -> Key {
-    Key {
-        namespace: config.namespace.clone(),
-        name: config.name.clone(),
-    }
 }
 
 /// Whether two versions of a config have the same spec, uid and deletion time.

@@ -5,37 +5,16 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use quorate_crds::{DistributedConfig, OutputKind, OutputStatus};
+use quorate_crds::DistributedConfig;
 use quorate_resolve::workload::Source;
 
 use super::{Inner, SourceSnapshot, Store};
 use crate::Key;
-
-/// An output, as a protected workload names it.
-#[must_use]
-pub fn source_of(output: &OutputStatus) -> Source {
-    source(output.kind, &output.name)
-}
-
-fn source(kind: OutputKind, name: &str) -> Source {
-    Source {
-        is_secret: kind == OutputKind::Secret,
-        name: name.to_owned(),
-    }
-}
+use quorate_judge::observed::outputs::source;
+pub use quorate_judge::observed::outputs::{observed_version, source_of};
 
 fn outputs(config: &DistributedConfig) -> impl Iterator<Item = Source> {
     (config.spec.outputs.iter()).map(|output| source(output.kind, &output.name))
-}
-
-/// The version of a source that the status of a protected workload describes; `None` if the
-/// workload does not read it.
-#[must_use]
-pub fn observed_version<'a>(reader: &'a DistributedConfig, source: &Source) -> Option<&'a str> {
-    reader.spec.workload.as_ref()?;
-    let name = source.within(reader.metadata.namespace.as_deref()?);
-    let observed = &reader.status.as_ref()?.observed_sources;
-    observed.get(&name.to_string()).map(String::as_str)
 }
 
 fn reads(reader: &DistributedConfig, writer: &DistributedConfig) -> bool {

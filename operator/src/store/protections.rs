@@ -19,7 +19,6 @@ use quorate_resolve::{
 use tokio::sync::Notify;
 
 pub use self::turns::Turn;
-pub use super::versions::{COPY_INFIX, revision_name};
 use super::{
     ObservedWorkload,
     peers::Peer,
@@ -28,6 +27,11 @@ use super::{
     refusals::Refusals,
 };
 use crate::Key;
+pub use quorate_judge::observed::{
+    COPY_INFIX,
+    protections::{HelmRevision, Lack},
+    revision_name,
+};
 
 /// What a leader knows of the workload of one config.
 #[derive(Clone, Debug, Default)]
@@ -75,17 +79,6 @@ pub struct Protection {
     pub readers: Option<Arc<Readers>>,
 }
 
-/// A line of `helm history`.
-#[derive(Clone, Copy, Debug)]
-pub struct HelmRevision {
-    /// Its number.
-    pub number: i64,
-    /// When it began.
-    pub began: Timestamp,
-    /// Whether Helm has reported success for it.
-    pub has_succeeded: bool,
-}
-
 /// The workloads and CronJobs of a namespace that read some sources.
 #[derive(Debug)]
 pub struct Readers {
@@ -107,17 +100,6 @@ impl Protection {
             0
         }
     }
-}
-
-/// Since when the pods lack the change of a source.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Lack {
-    /// The keys that have changed.
-    pub keys: BTreeSet<String>,
-    /// By the source's own record of its changes.
-    pub since: Timestamp,
-    /// When this operator first saw it.
-    pub seen_at: Timestamp,
 }
 
 /// A config with `spec.workload`.

@@ -3,20 +3,15 @@
 //! The members always come from lists by quorum. An event never adds or removes one: it only has
 //! the config list that name again. So a watch that fails or lags cannot remove a file.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    str::FromStr,
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, str::FromStr, sync::Arc, time::Duration};
 
 use quorate_resolve::{
     SourceRef,
-    files_from::{ALL_NAMES, Labelled, Labels, Selection},
+    files_from::{ALL_NAMES, Labels, Selection},
 };
 use tokio::time::Instant;
 
-use super::{Inner, SourceChange, Store};
+use super::{Inner, Member, Members, Store};
 use crate::Key;
 
 /// The least time between two batches of events, so that the ConfigMaps of one chart make few
@@ -28,9 +23,6 @@ const MAX_OUTDATED: usize = 32;
 
 /// The most events that are remembered during a list. After more, the list is repeated.
 const MAX_MEANWHILE: usize = 1024;
-
-/// What a key costs beside its bytes.
-const KEY_WEIGHT: usize = 320;
 
 /// An administrator's grant: the configs of a namespace may select the ConfigMaps of all others
 /// that have a label.
@@ -59,48 +51,6 @@ impl FromStr for Collector {
         }
     }
 }
-
-/// The number of keys, and the bytes of their values.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Size {
-    /// The keys.
-    pub keys: usize,
-    /// The bytes.
-    pub bytes: usize,
-}
-
-impl Size {
-    /// The memory that the keys take.
-    #[must_use]
-    pub const fn weight(self) -> usize {
-        self.bytes + self.keys * KEY_WEIGHT
-    }
-}
-
-/// A selected ConfigMap.
-#[derive(Clone, Debug)]
-pub struct Member {
-    /// Its uid and resourceVersion in the list.
-    pub version: (String, String),
-    /// Its labels and keys.
-    pub labelled: Labelled,
-    /// Its size, which stays known when the keys are dropped; zero if they were never read.
-    pub size: Size,
-    /// Its last change.
-    pub changed: Option<SourceChange>,
-}
-
-impl Member {
-    fn weight(&self) -> usize {
-        self.labelled
-            .keys
-            .as_ref()
-            .map_or(0, |_| self.size.weight())
-    }
-}
-
-/// The ConfigMaps that a config selects.
-pub type Members = BTreeMap<SourceRef, Member>;
 
 /// The ConfigMaps that have to be listed again; `None` is all.
 pub type Outdated = Option<BTreeSet<SourceRef>>;

@@ -1,7 +1,7 @@
 //! Knows the users of each config from their specs, so that none is missed before its first run.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeSet, VecDeque},
     sync::Arc,
     time::Duration,
 };
@@ -9,14 +9,11 @@ use std::{
 use quorate_crds::DistributedConfig;
 use quorate_resolve::{config_reference, is_shared_with};
 
-use super::{Inner, Priority, Store, key_of};
+use super::{Family, Inner, Priority, Store, key_of};
 use crate::Key;
 
 /// How long the news of many users is gathered for one status of the config that they use.
 const GATHERING: Duration = Duration::from_secs(1);
-
-/// A config with those that use it, directly or through others.
-pub type Family = BTreeMap<Key, Arc<DistributedConfig>>;
 
 fn targets(config: &DistributedConfig) -> impl Iterator<Item = Key> {
     (config.spec.config_refs()).map(|target| key_of(&config_reference(config, target)))

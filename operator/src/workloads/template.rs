@@ -314,6 +314,24 @@ mod tests {
     use super::{Availability::*, WorkloadKind::*, *};
 
     #[test]
+    fn a_pinned_statefulset_that_remakes_old_pods_gets_a_warning() {
+        use crate::{status::restart_limits, store::Templates};
+        use serde_json::{from_value, json};
+
+        let spec = json!({"restart": {"workloads": [{"kind": "StatefulSet", "name": "db"}]}});
+        let config = quorate_crds::DistributedConfig::new("db", from_value(spec).unwrap());
+        let kind = TemplateKind::Workload(StatefulSet);
+        for (parameters, expected) in [(json!(null), 1), (json!({"partition": 0}), 0)] {
+            let strategy = json!({"type": "RollingUpdate", "rollingUpdate": parameters});
+            let set = json!({"metadata": {"resourceVersion": "1"},
+                "spec": {"template": {}, "updateStrategy": strategy}});
+            let template = parse(kind, &set.to_string()).unwrap();
+            let templates = Templates::from([((kind, "db".into()), template)]);
+            assert_eq!(restart_limits(&config, Ok(templates)).len(), expected);
+        }
+    }
+
+    #[test]
     fn long_owners_and_empty_names_are_not_kept() {
         let object = serde_json::json!({"spec": {"template": {}}, "metadata": {
             "resourceVersion": "1", "ownerReferences": [{"uid": "u".repeat(9999)}],

@@ -1,0 +1,329 @@
+//! Decides which pod the operator may end, and when a new template would end pods that must stay.
+//!
+//! | The pod | May be ended |
+//! |---|---|
+//! | Is ready | Only by an eviction, within its budget |
+//! | Keeps crashing, cannot be created, or has yet to run | Even if others are down |
+//! | Has been ready, and is not now | While the others are well, if its content was rejected or the deadline has passed |
+//! | Runs, and has yet to become ready | After the deadline, unless it is a surplus pod |
+//!
+//! A *member* is a pod of a StatefulSet, which may be waiting for a quorum of the others.
+//! Guarantees that a workload loses one pod at a time, and only a pod whose successor is created at
+//! once, or as soon as the broken members below it are replaced.
+
+use std::collections::BTreeMap;
+
+use quorate_crds::{RestartStatus, head::Head};
+
+use crate::{
+    decide::{
+        facts::{PinnedPod, RolloutInputs},
+        pods::{
+            Damage, Exposure, Stage, Starts, Victims,
+            stage::{down_for, running_for},
+        },
+    },
+    observed::{Availability, Pod, Succession, Template},
+};
+
+/// The pods of one workload.
+pub struct Peers<'a> {
+    /// The pods, with those that are being deleted.
+    pub pods: Vec<&'a Pod>,
+    /// How many the workload wants, if that is known.
+    pub desired: Option<usize>,
+}
+
+impl<'a> Peers<'a> {
+    fn staying(&self) -> impl Iterator<Item = &'a Pod> {
+        self.pods.iter().copied().filter(|pod| !pod.terminating)
+    }
+
+    fn beside(&self, pod: &Pod) -> impl Iterator<Item = &'a Pod> {
+        self.staying().filter(move |other| other.uid != pod.uid)
+    }
+
+    fn are_complete(&self) -> bool {
+        Some(self.staying().count()) >= self.desired
+    }
+
+    fn is_alone(&self, pod: &Pod) -> bool {
+        self.are_complete() && self.beside(pod).next().is_none()
+    }
+
+    /// Whether all other pods exist and serve. Pods leave an outage one by one, so those that have
+    /// only just recovered do not count.
+    fn are_well_beside(&self, pod: &Pod) -> bool {
+        let is_steady = |pod| Exposure { pod, since: 0 }.is_steady(0);
+        self.are_complete() && self.beside(pod).all(is_steady)
+    }
+
+    /// Whether a pod is still ending. One on a lost node never finishes.
+    fn has_one_ending(&self) -> bool {
+        let mut all = self.pods.iter();
+        all.any(|pod| pod.terminating && Stage::of(pod) != Stage::Stranded)
+    }
+
+    /// Whether all members below this one exist and are ready, from the ordinal `first` on.
+    fn are_ready_below(&self, pod: &Pod, first: Option<i64>) -> bool {
+        let lower = || self.staying().filter(|other| ordinal(other) < ordinal(pod));
+        let expected = ordinal(pod).zip(first).map(|(own, first)| own - first);
+        lower().all(|other| other.ready) && i64::try_from(lower().count()).ok() >= expected
+    }
+}
+
+fn ordinal(pod: &Pod) -> Option<i64> {
+    pod.name.rsplit('-').next()?.parse().ok()
+}
+
+/// Why the pods that have the published content must not be replaced now.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hindrance {
+    /// Several members are down without a crash.
+    Quorum,
+    /// No pod can be spared, and one that is down without a crash has yet to reach the deadline.
+    Recovery,
+}
+
+/// What keeps the operator from giving a workload a new template of its own accord. Its controller
+/// would end pods that are down, which an outage with another cause may have taken down.
+#[must_use]
+pub fn hindrance(head: &Head, inputs: &RolloutInputs, deadline: i64) -> Option<Hindrance> {
+    let workload = inputs.workload.as_ref().map(|workload| &workload.state);
+    let holders = inputs.staying_pinned().filter(|pinned| pinned.has(head));
+    let holders: Vec<_> = holders.map(|pinned| &pinned.pod).collect();
+    let surges = |pod: &Pod| match workload {
+        Some(workload) => workload.succession == Succession::Surge,
+        // Only the pods of ReplicaSets have no version.
+        None => (pod.health.origin.as_ref()).is_some_and(|origin| origin.version.is_empty()),
+    };
+    if holders.iter().any(|pod| Stage::of(pod).is_broken()) {
+        return None;
+    }
+    let mut down = holders.into_iter().filter(|pod| !pod.ready && !surges(pod));
+    down.find_map(|pod| {
+        let all = inputs.pinned.iter().map(|pinned| &pinned.pod);
+        let peers = Peers {
+            pods: all
+                .filter(|peer| peer.health.workload == pod.health.workload)
+                .collect(),
+            desired: workload.map(|workload| workload.desired),
+        };
+        hindrance_of(pod, &peers, deadline)
+    })
+}
+
+fn hindrance_of(pod: &Pod, peers: &Peers<'_>, deadline: i64) -> Option<Hindrance> {
+    let is_member = pod.health.is_member;
+    match Stage::of(pod) {
+        Stage::Unready if !peers.is_alone(pod) && peers.are_well_beside(pod) => None,
+        Stage::Unready if is_member && !peers.is_alone(pod) => Some(Hindrance::Quorum),
+        Stage::Unready => (down_for(pod) < deadline).then_some(Hindrance::Recovery),
+        Stage::Starting
+            if is_member
+                && peers
+                    .beside(pod)
+                    .any(|peer| Stage::of(peer) == Stage::Unready) =>
+        {
+            Some(Hindrance::Quorum)
+        }
+        Stage::Starting if peers.beside(pod).any(|peer| peer.ready) => None,
+        Stage::Starting => (running_for(pod) < deadline).then_some(Hindrance::Recovery),
+        _ => None,
+    }
+}
+
+/// The pods of one workload during its restart.
+pub struct Replacement<'a> {
+    /// The workload.
+    pub workload: &'a Template,
+    /// Its restart.
+    pub restart: &'a RestartStatus,
+    /// The published revision.
+    pub head: &'a Head,
+    /// What is expected of its pods.
+    pub starts: Starts,
+    /// Its pods.
+    pub peers: Peers<'a>,
+}
+
+impl Replacement<'_> {
+    /// The pod to delete among those that have an earlier template. The controller of a StatefulSet
+    /// replaces no pod while one is not ready, not even that one.
+    pub fn stuck<'p>(&self, outdated: impl Iterator<Item = &'p PinnedPod>) -> Option<&'p Pod> {
+        let lowest_updated = self.workload.first_ordinal + self.workload.partition;
+        let gets_template =
+            |pod: &Pod| !pod.health.is_member || ordinal(pod) >= Some(lowest_updated);
+        self.broken(outdated.filter(|pinned| gets_template(&pinned.pod)))
+    }
+
+    /// The same for pods with a pin, which keep the template that their controller gives them. If
+    /// it would give the lower members their rejected content again, they go from the top.
+    #[must_use]
+    pub fn stuck_with_pin<'p>(&self, outdated: &[&'p PinnedPod]) -> Option<&'p Pod> {
+        let top = self.workload.remade_below;
+        let would_return =
+            |pinned: &PinnedPod| ordinal(&pinned.pod) < top && self.has_rejected_content(pinned);
+        let all = || outdated.iter().copied();
+        let replaceable = all().filter(|pinned| !would_return(pinned));
+        self.stuck(replaceable).or_else(|| {
+            let highest = all().find(|pinned| top.is_some() && ordinal(&pinned.pod) == top)?;
+            let goes_next =
+                |pod: &Pod| all().any(|other| other.pod.uid == pod.uid && self.may_go(other));
+            let mut lower = self.peers.staying().filter(|pod| ordinal(pod) < top);
+            let clears_the_way = self.workload.succession == Succession::Ordered
+                && lower.all(|pod| pod.ready || goes_next(pod));
+            (clears_the_way && self.may_go(highest)).then_some(&highest.pod)
+        })
+    }
+
+    /// Whether a parallel StatefulSet with a bare `type: RollingUpdate` is caught in a loop. Its
+    /// controller makes a lower member from the old version, and deletes it as outdated and
+    /// unready.
+    #[must_use]
+    pub fn remakes_a_member_for_ever(&self) -> bool {
+        let Template {
+            first_ordinal,
+            remade_below,
+            ..
+        } = *self.workload;
+        let is_ready =
+            |member| (self.peers.staying()).any(|pod| pod.ready && ordinal(pod) == Some(member));
+        let is_observed = self.workload.progress.is_some();
+        let lacks_member = remade_below.is_some_and(|top| !(first_ordinal..=top).all(is_ready));
+        let has_higher_one = self
+            .peers
+            .staying()
+            .any(|pod| pod.ready && ordinal(pod) > remade_below);
+        self.workload.succession == Succession::Parallel
+            && is_observed
+            && lacks_member
+            && has_higher_one
+    }
+
+    /// The first of these pods that will not recover by itself, and may be deleted.
+    pub fn broken<'p>(&self, pods: impl Iterator<Item = &'p PinnedPod>) -> Option<&'p Pod> {
+        let lost = pods.filter(|pinned| self.may_go(pinned));
+        lost.map(|pinned| &pinned.pod)
+            .filter(|pod| self.gets_a_successor(pod))
+            .min_by_key(|pod| ordinal(pod))
+    }
+
+    fn may_go(&self, pinned: &PinnedPod) -> bool {
+        // Until the controller has seen the template, it would make the same pod again.
+        let is_observed = self.workload.progress.is_some();
+        is_observed && self.is_due(pinned) && self.is_lost(pinned) && !self.peers.has_one_ending()
+    }
+
+    fn has_rejected_content(&self, pinned: &PinnedPod) -> bool {
+        let rolled_back = self.head.rollout_state.rolled_back.as_ref();
+        rolled_back.is_some_and(|rollback| Some(&rollback.hash) == pinned.hash.as_ref())
+    }
+
+    /// Whether the restart concerns the pod. A successor is not deleted for the same restart.
+    fn is_due(&self, pinned: &PinnedPod) -> bool {
+        let origin = pinned.pod.health.origin.as_ref();
+        let is_earlier =
+            origin.is_some_and(|origin| origin.created_at <= self.restart.since.0.as_second());
+        let is_wanted = match self.workload.availability {
+            Availability::Progressing => true,
+            // A person replaces its pods, but has not asked for one that a rollback leaves broken.
+            Availability::Paused => !pinned.is_current && self.has_rejected_content(pinned),
+            Availability::Available => false,
+        };
+        is_earlier && is_wanted && !pinned.pod.terminating
+    }
+
+    fn is_lost(&self, pinned: &PinnedPod) -> bool {
+        let (pod, deadline) = (&pinned.pod, self.starts.deadline);
+        match Stage::of(pod) {
+            Stage::Crashing | Stage::Uncreatable | Stage::Preparing => true,
+            Stage::Stranded => pod.health.start.is_unplaced,
+            Stage::Ready | Stage::Resting => false,
+            Stage::Unready => {
+                let is_given_up = self.has_rejected_content(pinned) || down_for(pod) >= deadline;
+                is_given_up && self.peers.are_well_beside(pod)
+            }
+            Stage::Starting => {
+                let waits_for_quorum = hindrance_of(pod, &self.peers, deadline).is_some();
+                running_for(pod) >= deadline.max(pod.health.probes.startup) && !waits_for_quorum
+            }
+        }
+    }
+
+    /// Whether a pod that is deleted now gets its successor at once, and is the only member to go.
+    #[must_use]
+    pub fn replaces_at_once(&self, pod: &Pod) -> bool {
+        self.gets_a_successor(pod) && !(pod.health.is_member && self.peers.has_one_ending())
+    }
+
+    fn gets_a_successor(&self, pod: &Pod) -> bool {
+        match self.workload.succession {
+            Succession::Ordered => {
+                (self.peers).are_ready_below(pod, Some(self.workload.first_ordinal))
+            }
+            _ => self.peers.are_complete(),
+        }
+    }
+}
+
+/// The pods with a sidecar to evict now, because a rollback has not healed them: at most one of
+/// each workload. The first is an experiment, so an outage with another cause costs one pod.
+#[must_use]
+pub fn victims_to_evict(inputs: &RolloutInputs, deadline: i64) -> Vec<&Pod> {
+    let Some((victims, recorded)) = Victims::of(inputs).zip(inputs.victims.as_ref()) else {
+        return Vec::new();
+    };
+    let mut workloads = BTreeMap::<&str, Vec<&Pod>>::new();
+    for pod in &inputs.pods {
+        workloads.entry(&pod.health.workload).or_default().push(pod);
+    }
+    // Nobody would make these again.
+    workloads.remove("");
+    let is_going_on = |peers: &Peers<'_>| {
+        let creations = peers.staying().map(|pod| pod.health.created_at);
+        let last_step = creations.fold(recorded.at.as_second(), i64::max);
+        inputs.now.as_second() - last_step < inputs.times.observation() + deadline
+    };
+    let all = workloads.into_values().map(|pods| Peers {
+        pods,
+        desired: None,
+    });
+    all.filter(is_going_on)
+        .filter_map(|peers| victim_to_evict(victims, &peers, deadline))
+        .collect()
+}
+
+fn victim_to_evict<'a>(victims: Victims<'a>, peers: &Peers<'a>, deadline: i64) -> Option<&'a Pod> {
+    let successors = || peers.staying().filter(|pod| victims.is_successor(pod));
+    let have_helped = successors().all(|pod| pod.ready && victims.damage(pod).is_none())
+        && (successors().next().is_none()
+            || successors().any(|pod| Exposure { pod, since: 0 }.is_steady(0)));
+    if peers.has_one_ending() || !have_helped {
+        return None;
+    }
+    let may_end = |(pod, damage): &(&Pod, Damage)| {
+        let (is_member, has_ready_peer) = (
+            pod.health.is_member,
+            peers.beside(pod).any(|peer| peer.ready),
+        );
+        match Stage::of(pod) {
+            // The gate may be what is wrong, which must not cost a workload its only pod.
+            Stage::Ready => *damage == Damage::Reload || has_ready_peer,
+            Stage::Crashing | Stage::Uncreatable | Stage::Preparing => {
+                !is_member || peers.are_ready_below(pod, None)
+            }
+            Stage::Unready => !is_member || peers.are_well_beside(pod),
+            Stage::Starting if !is_member && has_ready_peer => true,
+            Stage::Starting => {
+                running_for(pod) >= deadline && hindrance_of(pod, peers, deadline).is_none()
+            }
+            Stage::Stranded | Stage::Resting => false,
+        }
+    };
+    let broken = peers
+        .staying()
+        .filter_map(|pod| Some((pod, victims.lasting(pod)?)));
+    let first = broken.filter(may_end).min_by_key(|(_, damage)| *damage);
+    first.map(|(pod, _)| pod)
+}

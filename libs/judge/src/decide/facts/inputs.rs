@@ -1,0 +1,392 @@
+//! The inputs of a rollout decision: pods and their reports, gate results, commands, and the time.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use jiff::Timestamp;
+use quorate_crds::{
+    PodSet, RestartState, RestartStatus, Rollout, RolloutControl, WorkloadRef, head::Head, pod_id,
+};
+
+use super::{Timeline, Times, Verdict, proofs};
+use crate::observed::{
+    GateState, ObservedWorkload, Pod, ReplicaReport, Succession, TemplateVersion,
+    health::PodTemplate, plain_pods::PlainPods,
+};
+
+/// What the restarts say about the published revision.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum RestartOutcome {
+    /// The config restarts no workload.
+    #[default]
+    NoWorkloads,
+    /// Restarts are due or in progress.
+    Unfinished,
+    /// All workloads are paused, or held at other revisions.
+    Untried,
+    /// Workloads run the revision.
+    Succeeded,
+    /// A workload was not available in time.
+    Failed(WorkloadRef),
+    /// The checks of pods with fixed content reject the revision, with this verdict.
+    Rejected(Verdict),
+}
+
+impl RestartOutcome {
+    /// The outcome for the content with this hash.
+    #[must_use]
+    pub fn of(restarts: &[RestartStatus], hash: &str) -> Self {
+        use RestartState::{Failed, Missing, Pending, Restarted, Restarting, Unchanged};
+        let all = || restarts.iter().filter(|restart| restart.state != Missing);
+        // A workload that restarts only for its outputs has already run the content, so that
+        // restart does not count for or against the content.
+        let state = |r: &RestartStatus| if r.outputs_only { Unchanged } else { r.state };
+        if let Some(failed) = all().find(|r| state(r) == Failed && r.hash == hash) {
+            Self::Failed(failed.workload.clone())
+        } else if all().any(|r| r.hash != hash || matches!(state(r), Pending | Restarting)) {
+            Self::Unfinished
+        } else if all().any(|r| matches!(state(r), Restarted | Unchanged)) {
+            Self::Succeeded
+        } else if all().next().is_some() {
+            Self::Untried
+        } else {
+            Self::NoWorkloads
+        }
+    }
+}
+
+/// A pod whose content was fixed when it was created, by an annotation that names a revision or by
+/// the copies of a protected workload.
+#[derive(Clone, Debug)]
+pub struct PinnedPod {
+    /// The pod.
+    pub pod: Pod,
+    /// The hash of its content, if that is known.
+    pub hash: Option<String>,
+    /// Whether the pod has the present template of the protected workload. Always true for a pod
+    /// whose annotation names a revision.
+    pub is_current: bool,
+    /// The same for the pod spec alone.
+    pub has_current_code: bool,
+}
+
+impl PinnedPod {
+    /// Whether the pod tries the content of this revision.
+    #[must_use]
+    pub fn has(&self, head: &Head) -> bool {
+        self.has_current_code && self.hash.as_ref() == Some(&head.hash)
+    }
+
+    /// The version of a protected workload that the pod was made from.
+    #[must_use]
+    pub fn version<'a>(&self, workload: &'a ObservedWorkload) -> Option<&'a TemplateVersion> {
+        workload.version_of(self.pod.health.origin.as_ref()?)
+    }
+
+    /// Whether the pod uses its sources, because the API server refused it with copies.
+    #[must_use]
+    pub fn was_refused(&self) -> bool {
+        (self.pod.health.origin.as_ref()).is_some_and(|origin| origin.was_refused)
+    }
+
+    /// Whether the pod uses copies of its sources.
+    #[must_use]
+    pub fn has_copies(&self) -> bool {
+        self.pod
+            .health
+            .origin
+            .as_ref()
+            .is_some_and(|of| of.copies.is_some())
+    }
+}
+
+/// A pod that kubelet has ended for exceeding its own limits.
+#[derive(Clone, Debug)]
+pub struct EvictedPod {
+    /// The pod.
+    pub pod: Pod,
+    /// The revision that it had.
+    pub revision: i64,
+    /// Since when it had that, in Unix seconds.
+    pub since: i64,
+}
+
+/// A pod that waits for its first files, and that `spec.access` leaves out or has left out.
+#[derive(Clone, Debug)]
+pub struct WaitingPod {
+    /// Its name.
+    pub name: String,
+    /// What to do, unless it has just got its access.
+    pub remedy: Option<String>,
+    /// Whether it has waited for so long that it cannot have a Role of its own.
+    pub is_overdue: bool,
+}
+
+/// The facts that only a protected workload has.
+#[derive(Clone, Debug, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
+pub struct ProtectedFacts {
+    /// The pods that a halt keeps from running. They are in no other list.
+    pub shut_out: Vec<Pod>,
+    /// The pods that are not expected to become ready. They are in no other list.
+    pub standbys: Vec<PinnedPod>,
+    /// What its pods without copies have read.
+    pub plain: Arc<PlainPods>,
+    /// Whether only the label of the namespace asks for the workload's protection.
+    pub is_by_label: bool,
+    /// Whether the workload is among the few that may be restarted for their first copies now.
+    pub has_turn: bool,
+    /// Whether the user has set the bake time.
+    pub has_own_bake_time: bool,
+    /// Whether a person has asked to roll the published revision back.
+    pub is_undone: bool,
+    /// The Unix second since which another workload works with a Secret of the last rollback.
+    pub peer_has_secret_since: Option<i64>,
+}
+
+/// Everything that a rollout decision depends on, except the spec and the stored objects.
+#[derive(Clone, Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
+pub struct RolloutInputs {
+    /// The living pods that match the selector. Without a selector: those that report.
+    pub pods: Vec<Pod>,
+    /// The pods that were evicted lately for their own limits. They are in no other list.
+    pub evicted: Vec<EvictedPod>,
+    /// The pods that may not read the config, whether selected or not. Only the status shows them.
+    pub without_access: Vec<WaitingPod>,
+    /// The pods that had the content of the last rollback.
+    pub victims: Option<PodSet>,
+    /// Whether a pod has ended so lately that its successor may not exist yet.
+    pub has_lost_pods: bool,
+    /// Whether a pod asks for the config, and has no files yet.
+    pub has_starting_pods: bool,
+    /// The templates of the starting pods that will follow the published Secret.
+    pub starting: Vec<PodTemplate>,
+    /// Whether the error rates that pods declare are compared, although no gate asks for that.
+    pub compares_error_rates: bool,
+    /// The reports of the living pods, by pod uid.
+    pub replicas: BTreeMap<String, ReplicaReport>,
+    /// By pod uid, the published revision that the operator announced to pods without a sidecar.
+    pub notified_revisions: BTreeMap<String, i64>,
+    /// The further pods whose content is fixed. They get a revision only by their replacement.
+    pub pinned: Vec<PinnedPod>,
+    /// The protected workload.
+    pub workload: Option<Arc<ObservedWorkload>>,
+    /// What else is known of the protected workload.
+    pub protected: ProtectedFacts,
+    /// Whether somebody holds that workload on an earlier template.
+    pub is_held: bool,
+    /// Whether Helm still waits for a release of that workload that is halted.
+    pub has_waiting_tool: bool,
+    /// What restarted workloads say about the published revision.
+    pub restarts: RestartOutcome,
+    /// The seconds since a workload has last been restarting, or about to.
+    pub last_restart_age: Option<u64>,
+    /// When a restarted workload last got a new template, if its pods had rejected the content that
+    /// was rolled back.
+    pub template_changed_at: Option<Timestamp>,
+    /// The pods that were ready when the candidate was created, as [`encode_voters`] writes them.
+    pub eligible_voters: BTreeSet<String>,
+    /// The gate results of the current bake time, or else of the last one.
+    pub gates: BTreeMap<String, GateState>,
+    /// When the step's bake time began.
+    pub baking_since: Option<Timestamp>,
+    /// The rollout commands in the config's annotations.
+    pub control: RolloutControl,
+    /// Whether the status shows the present pin as carried out.
+    pub was_pinned: bool,
+    /// The author of the last change to the config or its sources.
+    pub changed_by: Option<String>,
+    /// The term of this operator's leadership; 0 without leader election.
+    pub term: u64,
+    /// The current time.
+    pub now: Timestamp,
+    /// The windows of time.
+    pub times: Times,
+    /// Whether pods and ConfigReplicas come from a consistent read in this run. Only then may the
+    /// content change.
+    pub relisted: bool,
+    /// Whether an earlier consistent read has shown if the published revision is good to roll back
+    /// to, and the watches have reported no change since.
+    pub published_is_assessed: bool,
+}
+
+impl RolloutInputs {
+    /// Whether a protected workload serves while one pod tries other content; `None` without one.
+    #[must_use]
+    pub fn can_spare_a_pod(&self) -> Option<bool> {
+        let workload = &self.workload.as_ref()?.state;
+        Some(match workload.succession {
+            Succession::Surge => true,
+            Succession::Recreate => false,
+            _ => workload.desired > 1,
+        })
+    }
+
+    /// Whether the protected workload is scaled to zero.
+    #[must_use]
+    pub fn wants_no_pods(&self) -> bool {
+        (self.workload.as_ref()).is_some_and(|workload| workload.state.desired == 0)
+    }
+
+    /// The times of the published revision.
+    #[must_use]
+    pub const fn timeline<'a>(&self, rollout: &'a Rollout, head: &'a Head) -> Timeline<'a> {
+        Timeline {
+            rollout,
+            head,
+            times: self.times,
+            now: self.now,
+        }
+    }
+
+    /// The digest of the protected workload's pod spec.
+    #[must_use]
+    pub fn code(&self) -> Option<&String> {
+        Some(&self.workload.as_ref()?.template.code)
+    }
+
+    /// Whether the pods of the protected workload use their sources, because they were refused with
+    /// copies.
+    #[must_use]
+    pub fn is_aside(&self) -> bool {
+        let is_plain = |pinned: &PinnedPod| pinned.is_current && !pinned.has_copies();
+        (self.workload.as_ref()).is_some_and(|workload| workload.template.is_aside())
+            || (self.staying_pinned().any(PinnedPod::was_refused)
+                && self.staying_pinned().all(is_plain))
+    }
+
+    /// Whether changes are kept from pods that use their sources. Without copies nothing can be
+    /// rolled back, so only a Deployment that waits at its canary can afford to try a change.
+    #[must_use]
+    pub fn stays_aside(&self) -> bool {
+        let has_canary = self
+            .workload
+            .as_ref()
+            .is_some_and(|workload| !workload.template.is_aside() && workload.can_wait());
+        self.is_aside() && !(has_canary && self.can_spare_a_pod() == Some(true))
+    }
+
+    /// Whether the pod spec of a protected workload's pod has worked with that pod's content.
+    #[must_use]
+    pub fn is_proven(&self, pinned: &PinnedPod, head: &Head) -> bool {
+        let proof = || {
+            let version = self
+                .workload
+                .as_ref()?
+                .version_of(pinned.pod.health.origin.as_ref()?)?;
+            proofs::of_content(head, pinned.hash.as_ref()?, &version.template.code)
+        };
+        proof().is_some()
+    }
+
+    /// The pods that report and are not being deleted, with their reports.
+    pub fn reporting(&self) -> impl Iterator<Item = (&Pod, &ReplicaReport)> {
+        let staying = self.pods.iter().filter(|pod| !pod.terminating);
+        staying.filter_map(|pod| Some((pod, self.replicas.get(&pod.uid)?)))
+    }
+
+    /// The pods with fixed content that are not being deleted.
+    pub fn staying_pinned(&self) -> impl Iterator<Item = &PinnedPod> {
+        self.pinned.iter().filter(|of| !of.pod.terminating)
+    }
+
+    /// Whether only restarts can try a revision, since no pod follows the published Secret.
+    #[must_use]
+    pub fn is_for_restarts(&self) -> bool {
+        self.pods.is_empty() && self.restarts != RestartOutcome::NoWorkloads
+    }
+
+    /// The reporting pods that can follow the published Secret.
+    pub fn following(&self) -> impl Iterator<Item = (&Pod, &ReplicaReport)> {
+        self.reporting().filter(|(_, replica)| !replica.is_stale())
+    }
+
+    /// The reporting pods whose health and refusals count against their files.
+    pub fn judging(&self) -> impl Iterator<Item = (&Pod, &ReplicaReport)> {
+        self.reporting().filter(|(pod, _)| pod.health.role.judges())
+    }
+
+    /// The templates of all pods that stay, including those that have no files yet.
+    pub fn templates(&self) -> impl Iterator<Item = &PodTemplate> {
+        let staying = self.pods.iter().filter(|pod| !pod.terminating);
+        let listed = staying.filter_map(|pod| pod.health.template.as_deref());
+        listed.chain(&self.starting)
+    }
+
+    /// Whether the first pod of a release that began at this time may be yet to come.
+    ///
+    /// A deploy tool writes the workload a moment after the ConfigMap. A StatefulSet or a DaemonSet
+    /// then ends an old pod first, and only its successor shows whether the pod spec is new.
+    #[must_use]
+    pub fn may_precede_release(&self, at: Timestamp) -> bool {
+        let (now, age) = (self.now.as_second(), self.seconds_since(at).cast_signed());
+        let is_ending = |pod: &Pod| {
+            let ends_at = pod.health.template.as_ref().and_then(|of| of.ends_at);
+            ends_at.is_some_and(|end| now <= end + Times::REPORT_LAG)
+                || (self.has_lost_pods && pod.health.is_member)
+        };
+        let has_successor = || self.templates().any(|pod| pod.created_at >= at.as_second());
+        age < Times::RELEASE_LAG
+            || (age < Times::RELEASE_LEAD && self.pods.iter().any(is_ending) && !has_successor())
+    }
+
+    /// Whether a pod is an eligible voter: it was ready when the candidate was created, is ready
+    /// now, or has reported before. A silent pod stays a voter until it ends.
+    #[must_use]
+    pub fn is_eligible(&self, pod: &Pod) -> bool {
+        pod.ready && !pod.terminating
+            || self.replicas.contains_key(&pod.uid)
+            || self.eligible_voters.contains(&pod_id(&pod.uid))
+    }
+
+    /// The term to write over an object of term `before`.
+    ///
+    /// This operator writes its own term even if that term is lower than `before`. The API server
+    /// then rejects the write, as it must for a leader that was replaced.
+    #[must_use]
+    pub const fn term_after(&self, before: u64) -> u64 {
+        if self.term == 0 { before } else { self.term }
+    }
+
+    /// The next Lamport stamp, above those of all reports.
+    #[must_use]
+    pub fn lamport(&self, own: i64) -> i64 {
+        let seen = self
+            .replicas
+            .values()
+            .map(|replica| replica.lamport)
+            .max()
+            .unwrap_or_default();
+        seen.max(own).saturating_add(1)
+    }
+
+    /// The whole seconds since `then`; 0 if the clock was set back.
+    #[must_use]
+    pub fn seconds_since(&self, then: Timestamp) -> u64 {
+        u64::try_from(self.now.duration_since(then).as_secs()).unwrap_or_default()
+    }
+}
+
+/// Lists the ready pods as the candidate's annotation stores them, with about 13 bytes for each
+/// pod.
+#[must_use]
+pub fn encode_voters(pods: &[Pod]) -> String {
+    let voters: Vec<String> = pods
+        .iter()
+        .filter(|pod| pod.ready && !pod.terminating)
+        .map(|pod| pod_id(&pod.uid))
+        .collect();
+    voters.join(",")
+}
+
+/// Reads the output of [`encode_voters`].
+#[must_use]
+pub fn decode_voters(text: &str) -> BTreeSet<String> {
+    text.split(',')
+        .filter(|voter_id| !voter_id.is_empty())
+        .map(str::to_owned)
+        .collect()
+}

@@ -1,0 +1,352 @@
+//! The types of decisions.
+
+use jiff::Timestamp;
+use quorate_crds::{
+    DistributedConfigSpec, RollbackCause, RolledBack, RolloutState, Span, head::Bundle,
+};
+use quorate_resolve::Problems;
+use sha2::{Digest, Sha256};
+
+use super::RolloutInputs;
+use crate::observed::{Log, ObservedCandidate, ObservedHead, PublishedHead, Version};
+
+/// The content that the layers produce.
+#[derive(Clone, Debug)]
+pub struct Desired {
+    /// The files.
+    pub bundle: Bundle,
+    /// The hash of the files.
+    pub hash: String,
+    /// The [`inputs_hash`](super::inputs_hash); `None` for content that was made elsewhere.
+    pub inputs: Option<String>,
+    /// SHA-256 of the provenance.
+    pub provenance: [u8; 32],
+    /// The [`secrets_hash`](super::secrets_hash); `None` for content that was made elsewhere.
+    pub secrets: Option<String>,
+    /// Whether the content leaves out the rejected changes of other sources. The rollback of those
+    /// changes then stays in force.
+    pub keeps_rollback: bool,
+    /// Which of the sources' changes it has.
+    pub extent: Extent,
+    /// Whether it differs from the published content only in independent values.
+    pub is_rotation: bool,
+    /// The undo in another config that has led to this content.
+    pub undo: Option<Undo>,
+}
+
+/// An `undo` or a `rollback` in a config whose files are read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Undo {
+    /// When that config published the undo.
+    pub at: Timestamp,
+    /// The hashes of earlier contents that differ from the desired one only in independent values.
+    pub alike: Vec<String>,
+}
+
+/// Which of the sources' changes some content has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    /// All of them.
+    Whole,
+    /// Only some, which need not wait for the others.
+    Partial,
+    /// Only independent values that all pods had until a pin restored older values. The older
+    /// values may include a revoked password, so the newer values return at once, without a
+    /// candidate.
+    Regained,
+}
+
+impl Desired {
+    /// The desired content with these files.
+    #[must_use]
+    pub fn new(bundle: Bundle, inputs: Option<String>) -> Self {
+        Self {
+            hash: bundle.hash(),
+            inputs,
+            provenance: provenance_hash(&bundle),
+            secrets: None,
+            keeps_rollback: false,
+            extent: Extent::Whole,
+            is_rotation: false,
+            undo: None,
+            bundle,
+        }
+    }
+
+    /// Whether this is known content: with the same files, or made from the same inputs by another
+    /// version of the operator.
+    #[must_use]
+    pub fn is_known_as(&self, hash: &str, inputs: Option<&String>) -> bool {
+        self.hash == hash || self.inputs.is_some() && self.inputs.as_ref() == inputs
+    }
+
+    /// Whether the published Secret, which has this content, names the current inputs and
+    /// provenance. If another version of the operator has rendered its files differently, the
+    /// provenance belongs to those files, and is not compared.
+    #[must_use]
+    pub fn is_explained_by(&self, published: &PublishedHead) -> bool {
+        let has_inputs = self.inputs.is_none() || self.inputs == published.head.inputs;
+        let is_other_form = self.hash != published.head.hash;
+        has_inputs && (is_other_form || self.provenance == published.provenance)
+    }
+}
+
+/// Everything that a decision depends on.
+#[derive(Clone, Debug)]
+pub struct DecisionInput<'a> {
+    /// The config's spec.
+    pub spec: &'a DistributedConfigSpec,
+    /// The published Secret.
+    pub observed: &'a ObservedHead,
+    /// The candidate.
+    pub candidate: &'a ObservedCandidate,
+    /// The history.
+    pub log: &'a Log,
+    /// Whether the write of the published revision to the history has failed without being
+    /// rejected.
+    pub is_archiving: bool,
+    /// The content that the layers produce, or why they produce none.
+    pub desired: &'a Result<Desired, Problems>,
+    /// The state of pods and gates, rollout commands, and the time.
+    pub inputs: &'a RolloutInputs,
+}
+
+/// Why content must not stay with the pods.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Verdict {
+    /// What has happened. Decisions read only this.
+    pub cause: RollbackCause,
+    /// The same for people.
+    pub reason: String,
+}
+
+impl Verdict {
+    /// The verdict of a person who has aborted a change.
+    #[must_use]
+    pub fn aborted() -> Self {
+        Self {
+            cause: RollbackCause::Aborted,
+            reason: "aborted by a user".into(),
+        }
+    }
+
+    /// Says first where the verdict comes from, such as a step or a gate.
+    #[must_use]
+    pub fn within(self, place: &str) -> Self {
+        Self {
+            reason: format!("{place}: {}", self.reason),
+            ..self
+        }
+    }
+}
+
+/// The progress of a candidate.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// The number of pods that take part.
+    pub total: usize,
+    /// The number of pods that accepted or applied it.
+    pub accepted: usize,
+    /// The number of pods that rejected it.
+    pub rejected: usize,
+    /// The index of the canary step, from 0.
+    pub step: Option<usize>,
+    /// The number of canary steps.
+    pub steps: Option<usize>,
+    /// When the step's bake time began.
+    pub baking_since: Option<Timestamp>,
+    /// The gates that are due to be checked.
+    pub gates_due: Vec<String>,
+    /// Whether the rollout is at a pause step.
+    pub awaits_resume: bool,
+    /// Whether the first step has yet to choose its pods, because a release may be beginning.
+    pub awaits_release: bool,
+    /// Whether the step waits, without a deadline, for pods that the change has not broken.
+    pub is_held: bool,
+    /// What the rollout waits for, for people.
+    pub message: String,
+    /// The seconds until time alone may change the outcome.
+    pub recheck_after: Option<u64>,
+}
+
+/// The next write.
+#[derive(Clone, Debug)]
+pub enum Action {
+    /// Change nothing: the state is as desired.
+    NoOp(NoOpReason),
+    /// Publish new content.
+    Publish(Desired),
+    /// Update the provenance and the hash of the inputs. The files are unchanged, but come from
+    /// other layers or sources.
+    UpdateProvenance(Desired),
+    /// Publish the content of an older revision again.
+    Restore {
+        /// The older revision.
+        revision: i64,
+        /// Why its content is restored.
+        reason: RestoreReason,
+    },
+    /// Create a candidate with this content.
+    CreateCandidate(Desired),
+    /// Update the rollout state in the annotations of the published Secret.
+    UpdateRollout(Box<RolloutState>),
+    /// Publish the candidate.
+    PublishCandidate,
+    /// Delete the candidate. No rollout refers to it.
+    DeleteCandidate(Version),
+    /// Make a consistent read of pods and ConfigReplicas, then decide again.
+    Relist,
+    /// Change nothing and report why the desired state cannot be reached.
+    Block(BlockReason),
+}
+
+/// An action and the progress of the rollout.
+#[derive(Clone, Debug)]
+pub struct Decision {
+    /// The next write.
+    pub action: Action,
+    /// The progress of the active rollout.
+    pub progress: Option<Progress>,
+    /// The problems of the current layers, while an earlier state of them is rolled out.
+    pub problems: Option<Problems>,
+}
+
+impl From<Action> for Decision {
+    fn from(action: Action) -> Self {
+        Self {
+            action,
+            progress: None,
+            problems: None,
+        }
+    }
+}
+
+/// The result of an action.
+#[derive(Debug)]
+pub enum ApplyOutcome {
+    /// Nothing had to change.
+    NoOp(NoOpReason),
+    /// A new revision was published.
+    Published {
+        /// Why an older revision's content was restored.
+        restored: Option<RestoreReason>,
+        /// The damage of the previous published Secret, if there was any.
+        repaired: Option<String>,
+    },
+    /// A step was taken, and the next one is due at once.
+    Continue,
+    /// Nothing was written: the desired state cannot be reached.
+    Blocked(BlockReason),
+}
+
+/// Why nothing has to change.
+#[derive(Debug, PartialEq, Eq, Clone, Copy)]
+pub enum NoOpReason {
+    /// The published content is what the layers produce.
+    Current,
+    /// `spec.pin` holds the published content: that of this revision.
+    Pinned(i64),
+    /// `spec.suspend` is set.
+    Suspended,
+    /// A rollout is active and waits.
+    Progressing,
+}
+
+/// Why old content is published again.
+#[derive(Debug, PartialEq, Eq, Clone)]
+pub enum RestoreReason {
+    /// `spec.pin` names the revision.
+    Pinned,
+    /// The published Secret is missing or damaged, and the layers are invalid.
+    InvalidLayers(Problems),
+    /// The published Secret is missing or damaged, and the content of the layers was never rolled
+    /// out.
+    HeadLost,
+    /// The published revision has failed.
+    Rejected(Verdict),
+}
+
+/// Why the desired state cannot be reached.
+#[derive(Debug, PartialEq, Eq, Clone)]
+pub enum BlockReason {
+    /// Layers or files are invalid.
+    Invalid(Problems),
+    /// `spec.rollout` is contradictory.
+    RolloutInvalid(Vec<String>),
+    /// The pinned revision is not in the history.
+    PinnedRevisionMissing {
+        /// The pinned revision.
+        revision: i64,
+        /// The revisions in the history.
+        available: Vec<i64>,
+    },
+    /// Another object has the name of the published Secret or the candidate.
+    NameTaken {
+        /// `head` or `candidate`.
+        object: &'static str,
+        /// A description of the object.
+        description: String,
+    },
+    /// The published Secret of a deleted config of this name still exists. Garbage collection will
+    /// remove it.
+    AwaitingPredecessor,
+    /// This revision, the published or the last good one, is not in the history.
+    AwaitingArchive(i64),
+    /// The content of the layers was rolled back, and no retry was requested.
+    RolledBack(RolledBack),
+    /// Pods reject the published revision, for these reasons, and there is no good revision to roll
+    /// back to.
+    NoGoodRevision(String),
+    /// Pods fail with the published revision, and it stays.
+    Kept(Kept),
+}
+
+/// A failure of the published revision that rolls nothing back.
+#[derive(Debug, PartialEq, Eq, Clone)]
+pub struct Kept {
+    /// What has failed, for people.
+    pub failure: String,
+    /// The cause, if there is a verdict.
+    pub cause: Option<RollbackCause>,
+    /// Why the revision stays.
+    pub stay: Stay,
+}
+
+impl Kept {
+    /// A verdict that rolls nothing back.
+    #[must_use]
+    pub fn in_spite_of(verdict: Verdict, stay: Stay) -> Self {
+        Self {
+            failure: verdict.reason,
+            cause: Some(verdict.cause),
+            stay,
+        }
+    }
+}
+
+/// Why a revision stays although its pods fail.
+#[derive(Debug, PartialEq, Eq, Clone, Copy)]
+pub enum Stay {
+    /// Its release is halted.
+    Halted,
+    /// The last good content has not worked with the present pod spec.
+    NewPodSpec,
+    /// Several members are down without a crash, and ending one could cost their quorum.
+    Quorum,
+    /// No pod can be spared to try the old content before this time is over.
+    NoPodToSpare(Span),
+    /// The last good content has failed too.
+    OldContentFails,
+    /// No pod has started with the revision.
+    NoPodStarted,
+    /// Requests fail, and nothing shows that the revision is the cause.
+    Unexplained,
+    /// The revision has passed its trial, and its pods fail a gate now.
+    Proven,
+}
+
+/// A hash that identifies the provenance.
+#[must_use]
+pub fn provenance_hash(bundle: &Bundle) -> [u8; 32] {
+    Sha256::digest(&bundle.provenance).into()
+}

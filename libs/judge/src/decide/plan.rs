@@ -1,0 +1,296 @@
+//! The plan for a protected workload: its stamp, its wait, and the pods to end.
+
+use std::time::Duration;
+
+use quorate_crds::{RestartState, RestartStatus, WorkloadKind, names};
+
+use super::{
+    delivery::{
+        batch,
+        first_copies::Delay,
+        halt,
+        replace::{Peers, Replacement},
+        rotation::ServingPods,
+        stamp::{Restart, Stamp},
+        strays::Strays,
+    },
+    facts::{PinnedPod, Times, proofs, rollout_of},
+    pods::{Sides, Stage, starts},
+};
+use crate::observed::{Availability, Batch, Pod, plain_pods::Attempts};
+
+/// The most stamps for one revision. Another controller may keep removing them.
+const MAX_STAMPS: u8 = 3;
+
+/// How soon a stamp that waits for pods is looked at again.
+const RECHECK: Duration = Duration::from_secs(2);
+
+/// What the operator remembers of its earlier steps.
+#[derive(Clone, Copy, Default)]
+pub struct Earlier<'a> {
+    /// The state of the restart.
+    pub restart: Option<&'a RestartStatus>,
+    /// How many stamps it has written for the published revision.
+    pub stamps: u8,
+    /// Whether the status shows a failure. Admission goes by that, so an evicted pod's successor
+    /// would run until then.
+    pub has_reported_failure: bool,
+    /// Its attempts to replace strays.
+    pub attempts: Attempts,
+}
+
+/// What is to be done now. The writes come first, and pods are ended when none is left.
+#[derive(Debug)]
+pub struct Plan {
+    /// The next state of the restart.
+    pub restart: RestartStatus,
+    /// Whether the workload may be restarted for new content.
+    pub may_restart: bool,
+    /// The next stamp, which may not be due yet.
+    pub stamp: Option<Stamp>,
+    /// The `minReadySeconds` to write.
+    pub wait: Option<i64>,
+    /// The batch to write.
+    pub batch: Option<Batch>,
+    /// The version that a StatefulSet is to make all its pods from.
+    pub current_revision: Option<String>,
+    /// The pods to delete, unless they are ready.
+    pub delete: Vec<Pod>,
+    /// The pods to evict, within their budget.
+    pub evict: Vec<Pod>,
+    /// The attempts to replace strays, once those pods have ended; `None` if there is no stray.
+    pub attempts: Option<Attempts>,
+    /// Whether the workload gets its first copies as soon as it has a turn.
+    pub wants_turn: bool,
+}
+
+impl Plan {
+    /// Plans the next steps.
+    #[must_use]
+    pub fn of(facts: &Restart<'_>, earlier: Earlier<'_>) -> Self {
+        let Restart {
+            spec,
+            head,
+            workload,
+            inputs,
+            ..
+        } = *facts;
+        let mut restart = facts.advance(earlier.restart);
+        let for_content = facts.stamp_for_content(&restart);
+        let keeps_losing_it = for_content.is_some() && earlier.stamps >= MAX_STAMPS;
+        if keeps_losing_it {
+            restart.message = Some(format!(
+                "{} keeps losing the annotation {} of its pod template, so it is not restarted \
+                 again: have its controller keep that, or stop protecting it",
+                workload.reference,
+                names::STAMP
+            ));
+        }
+        let may_restart = !(spec.suspend || inputs.control.paused || keeps_losing_it);
+        let rollout = rollout_of(spec);
+        let (sides, starts) = (
+            Sides::of(&rollout, head, inputs),
+            starts(&rollout, head, inputs),
+        );
+        let serving =
+            ServingPods::of(head, inputs, starts).filter(|_| may_restart && spec.pin.is_none());
+        let mut stamp = for_content.filter(|_| may_restart);
+        if let Some(stamp) = &mut stamp
+            && serving.as_ref().is_some_and(ServingPods::delay_the_canary)
+        {
+            stamp.due_in = stamp.due_in.max(RECHECK);
+        }
+        let wait = next_wait(facts, &sides, (&restart, stamp.as_ref()));
+        let begins_rollout = stamp.as_ref().is_some_and(|stamp| stamp.due_in.is_zero())
+            || workload.wait.is_some_and(|present| present.seconds == 0);
+        let batch = if begins_rollout {
+            batch::wanted([&workload.batch; 2], workload.state.desired, wait > Some(0))
+        } else {
+            batch::kept([&workload.batch; 2], wait > Some(0))
+        };
+        let replacement = Replacement {
+            workload: &workload.state,
+            restart: &restart,
+            head,
+            starts,
+            peers: Peers {
+                pods: inputs.pinned.iter().map(|pinned| &pinned.pod).collect(),
+                desired: Some(workload.state.desired),
+            },
+        };
+        let stuck =
+            stuck_pod(facts, &replacement).filter(|_| restart.state != RestartState::Pending);
+        let strays = Strays::of(head, inputs);
+        let for_secrets = serving
+            .as_ref()
+            .and_then(|serving| serving.next_to_end(&sides));
+        let is_free = may_restart
+            && restart.state != RestartState::Pending
+            && stuck.or(for_secrets).is_none();
+        let (stray, attempts) = strays
+            .next_to_end(&replacement, earlier.attempts)
+            .filter(|_| is_free)
+            .unzip();
+        let (outdated, failing): (Vec<_>, Vec<_>) =
+            ([stuck, for_secrets, stray].into_iter().flatten())
+                .partition(|pod| pod.ready || lacks_stamp(facts, pod));
+        let may_evict = earlier.has_reported_failure || halt::standing(head, inputs).is_none();
+        let evict = halt::pods_to_evict(&sides, head, inputs).into_iter();
+        Self {
+            current_revision: current_revision(facts)
+                .filter(|_| replacement.remakes_a_member_for_ever()),
+            delete: (failing.into_iter().chain(halt::pods_to_free(head, inputs)))
+                .cloned()
+                .collect(),
+            evict: evict
+                .filter(|_| may_evict)
+                .chain(outdated)
+                .cloned()
+                .collect(),
+            wait: wait.filter(|_| wait != workload.wait.map(|present| present.seconds)),
+            batch: (batch != workload.batch).then_some(batch),
+            attempts: strays
+                .all()
+                .next()
+                .map(|_| attempts.unwrap_or(earlier.attempts)),
+            wants_turn: may_restart && Delay::of(head, inputs, Some(&restart)) == Some(Delay::Turn),
+            restart,
+            may_restart,
+            stamp,
+        }
+    }
+
+    /// Whether it ends pods, or lets the workload do so. A watch that lags must not cause that.
+    #[must_use]
+    pub fn ends_pods(&self) -> bool {
+        self.due_stamp().is_some()
+            || self.wait == Some(0)
+            || !self.delete.is_empty()
+            || !self.evict.is_empty()
+    }
+
+    /// The stamp to write now.
+    #[must_use]
+    pub fn due_stamp(&self) -> Option<&str> {
+        let due = self.stamp.as_ref().filter(|stamp| stamp.due_in.is_zero());
+        due.map(|stamp| stamp.value.as_str())
+    }
+}
+
+/// A Deployment passes `minReadySeconds` on to the ReplicaSet of its present template, which keeps
+/// it. Young pods of that ReplicaSet then count as unavailable, and are the first that the next
+/// rollout ends. So only a template with the published content gets a longer wait, and no wait
+/// begins for a rollout that has replaced all pods, as it may have while protection was off.
+fn next_wait(
+    facts: &Restart<'_>,
+    sides: &Sides,
+    (restart, stamp): (&RestartStatus, Option<&Stamp>),
+) -> Option<i64> {
+    let Restart {
+        head,
+        workload,
+        inputs,
+        ..
+    } = *facts;
+    let (present, wanted) = (
+        workload.wait?.seconds,
+        halt::canary_wait(sides, head, inputs)?,
+    );
+    let content = workload.current().and_then(|version| version.hash());
+    let age = inputs
+        .seconds_since(workload.template_seen_at)
+        .cast_signed();
+    // Admission has set the wait of a release whose content may be about to be published.
+    let is_ahead_of_head = present > 0 && content != Some(&head.hash) && age < Times::GRACE;
+    let has_head = restart.state != RestartState::Pending
+        && content.is_none_or(|content| *content == head.hash);
+    let has_rolled_out = present == 0
+        && workload.state.is_uniform
+        && inputs.staying_pinned().any(|pinned| pinned.pod.ready);
+    Some(match stamp {
+        Some(stamp) if stamp.due_in.is_zero() => wanted,
+        _ if stamp.is_some() || is_ahead_of_head => present,
+        _ if has_head && !has_rolled_out => wanted,
+        _ => wanted.min(present),
+    })
+}
+
+/// The chart lets the operator delete only pods with a stamp, so any other is evicted.
+fn lacks_stamp(facts: &Restart<'_>, pod: &Pod) -> bool {
+    let version = pod
+        .health
+        .origin
+        .as_ref()
+        .and_then(|origin| facts.workload.version_of(origin));
+    version.is_some_and(|version| version.template.stamp.is_none())
+}
+
+/// The pod at which a workload is stuck, or one that fails on the sources because it has missed its
+/// copies.
+fn stuck_pod<'a>(facts: &Restart<'a>, replacement: &Replacement<'_>) -> Option<&'a Pod> {
+    let workload = facts.workload;
+    let version = |pinned: &PinnedPod| pinned.version(workload);
+    let is_stamped = |pinned: &&PinnedPod| {
+        version(pinned).is_some_and(|version| version.template.stamp.is_some())
+    };
+    let stamped = || facts.inputs.pinned.iter().filter(is_stamped);
+    let is_stuck_behind_pods = match workload.reference.kind {
+        WorkloadKind::StatefulSet => true,
+        WorkloadKind::DaemonSet => workload.state.availability == Availability::Paused,
+        WorkloadKind::Deployment | WorkloadKind::Rollout => false,
+    };
+    // A pod from before the first stamp goes only if it crashes, and content is known to work.
+    let has_way_back = workload.template.stamp.is_some()
+        && proofs::of_code(facts.head, &workload.template.code).is_some();
+    let outdated = facts.inputs.pinned.iter().filter(|pinned| {
+        let may_go = is_stamped(pinned)
+            || (has_way_back
+                && lacks_stamp(facts, &pinned.pod)
+                && Stage::of(&pinned.pod).is_broken());
+        is_stuck_behind_pods && !pinned.is_current && may_go
+    });
+    let plain = stamped().filter(|pinned| {
+        let has_missed_them = version(pinned).is_some_and(|version| version.content.is_some());
+        let health = &pinned.pod.health;
+        let has_rotated_secret = health
+            .origin
+            .as_ref()
+            .is_some_and(|origin| origin.rotated_at.is_some());
+        let uses_sources =
+            !pinned.has_copies() || (has_rotated_secret && facts.head.restored.is_some());
+        has_missed_them && uses_sources && health.is_backing_off
+    });
+    replacement
+        .stuck(outdated)
+        .or_else(|| replacement.broken(plain))
+        .or_else(|| refused_pod(facts))
+}
+
+/// A pod that was refused with copies, and crashes on sources that were rejected. Its successor may
+/// be refused too, so each gets a while.
+fn refused_pod<'a>(facts: &Restart<'a>) -> Option<&'a Pod> {
+    let all = || facts.inputs.pinned.iter();
+    facts.head.rollout_state.rolled_back.as_ref()?;
+    let refused = || {
+        all()
+            .filter(|pinned| pinned.was_refused())
+            .map(|pinned| &pinned.pod)
+    };
+    let has_had_a_while =
+        refused().all(|pod| facts.now.as_second() - pod.health.created_at >= Times::LOOKBACK);
+    let is_calm =
+        all().all(|pinned| !pinned.pod.terminating && (pinned.pod.ready || pinned.was_refused()));
+    let broken = refused().filter(|pod| has_had_a_while && is_calm && Stage::of(pod).is_broken());
+    broken.min_by_key(|pod| (pod.name.len(), &pod.name))
+}
+
+/// The newest version of a StatefulSet, if its last complete one has the same pod spec.
+fn current_revision(facts: &Restart<'_>) -> Option<String> {
+    let workload = facts.workload;
+    let mut versions = workload.versions.iter();
+    let last =
+        versions.find(|version| Some(&version.name) == workload.current_revision.as_ref())?;
+    let has_same_code =
+        last.template.code == workload.template.code && workload.template.stamp.is_some();
+    (workload.update_revision.clone()).filter(|newest| has_same_code && *newest != last.name)
+}

@@ -1,0 +1,211 @@
+//! Lets content that comes with a new pod spec arrive together with it.
+//!
+//! A new version of a program often needs a key that its predecessor cannot read. If the old pods
+//! judged such content, they would reject it, and the new pods could never start. So a verdict
+//! belongs to the pod spec that gave it:
+//!
+//! 1. `order` records which pod spec of each workload replaces which.
+//! 2. `content` says which content came with the newest. Its pods start on that content, and
+//!    [`roles`] makes them its only judges in their workload.
+//! 3. [`holds`] keeps the predecessors on their files after the publication.
+//! 4. If the content is rolled back, `way_back` tries the old files on one new pod before the
+//!    others lose theirs.
+//!
+//! `unknown_specs` covers the pods that tell no pod spec, and `blocked_members` a StatefulSet that
+//! cannot create its first new pod. A protected workload needs none of this, since each of its pods
+//! has its own copies.
+
+mod blocked_members;
+mod content;
+pub mod holds;
+mod order;
+pub mod roles;
+mod unknown_specs;
+mod way_back;
+
+use jiff::Timestamp;
+use quorate_crds::{ContentStanding, Release, ReleaseStage, RollbackCause, Rollout, head::Head};
+
+use super::{
+    facts::{Action, DecisionInput, RolloutInputs, Times},
+    pods::Exposure,
+};
+use crate::observed::{Pod, ReplicaReport};
+
+pub use content::{Restraint, restraint};
+
+/// Brings the records up to date. Returns `None` if they are.
+#[must_use]
+pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
+    let inputs = context.inputs;
+    let outdated = unknown_specs::outdated_rollback(context, head);
+    let has_nothing_to_record = head.rollout_state.health.releases.is_empty()
+        && inputs.templates().next().is_none()
+        && outdated.is_none();
+    if context.spec.workload.is_some() || has_nothing_to_record {
+        return None;
+    }
+    let mut state = head.rollout_state.clone();
+    let mut releases = std::mem::take(&mut state.health.releases);
+    order::update(&mut releases, context, head);
+    holds::note_secrets(&mut state, context, head);
+    let replaced = content::replaced_specs(&releases);
+    for (workload, release) in &mut releases {
+        let step = Step {
+            context,
+            head,
+            workload,
+        };
+        if context.spec.pin.is_some() {
+            step.follow_pin(release);
+        } else {
+            step.follow_content(release, &replaced, &mut state);
+            if !step.await_release(release, &mut state) {
+                step.find_way_back(release, &mut state);
+                step.review_holds(release, &state);
+            }
+        }
+    }
+    state.health.releases = releases;
+    if let Some(rollback) = outdated.filter(|rollback| state.rolled_back.as_ref() == Some(rollback))
+    {
+        content::give_another_try(&mut state, head, rollback);
+    }
+    holds::list_pods(&mut state, head, inputs);
+    // The order of two pod specs is not worth a guess from an old list.
+    (state != head.rollout_state).then(|| match state {
+        _ if !inputs.relisted => Action::Relist,
+        state => Action::UpdateRollout(Box::new(state)),
+    })
+}
+
+/// The facts for one step of one workload's release.
+#[derive(Clone, Copy)]
+struct Step<'a> {
+    context: &'a DecisionInput<'a>,
+    head: &'a Head,
+    workload: &'a str,
+}
+
+impl<'a> Step<'a> {
+    /// The reporting pods of the newest pod spec, since they got their present files.
+    fn new_pods(self, release: &Release) -> Vec<(Exposure<'a>, &'a ReplicaReport)> {
+        self.pods(|template| release.current.has(template))
+    }
+
+    /// The same for the pods of these templates.
+    fn pods(self, is_meant: impl Fn(&str) -> bool) -> Vec<(Exposure<'a>, &'a ReplicaReport)> {
+        let all = self.context.inputs.reporting();
+        all.filter(|(pod, _)| template_in(self.workload, pod).is_some_and(&is_meant))
+            .map(|(pod, report)| {
+                let since = report.switched_at().unwrap_or(pod.health.listed_at);
+                (Exposure { pod, since }, report)
+            })
+            .collect()
+    }
+
+    /// A person has chosen the content of all pods.
+    fn follow_pin(self, release: &mut Release) {
+        if self.head.is_pinned(self.context.spec) || release.content.is_some() {
+            (release.content, release.awaited_since) = (None, None);
+            release.current.follow_published();
+            (release.predecessors.iter_mut())
+                .for_each(quorate_crds::PodSpecFiles::follow_published);
+        }
+    }
+}
+
+/// The hash of a pod's template, if the pod belongs to this workload.
+fn template_in<'a>(workload: &str, pod: &'a Pod) -> Option<&'a str> {
+    let template = pod.health.template.as_ref()?;
+    (template.workload == workload).then_some(&template.hash)
+}
+
+fn works(pod: &Pod) -> bool {
+    Exposure { pod, since: 0 }.works()
+}
+
+/// Whether the new pods of a release try the published files, so that they must be listed.
+#[must_use]
+pub fn is_probing(head: &Head) -> bool {
+    let mut releases = head.rollout_state.health.releases.values();
+    releases.any(|release| release.stage() == Some(ReleaseStage::Probing))
+}
+
+/// When the last thing happened to a release that has not come to rest; `None` if all have.
+#[must_use]
+pub fn last_news(head: &Head) -> Option<Timestamp> {
+    let state = &head.rollout_state;
+    let unsettled = state.health.releases.values().filter(|release| {
+        let stage = release.stage();
+        release.since.or(release.awaited_since).is_some()
+            || matches!(stage, Some(ReleaseStage::Probing | ReleaseStage::Stranded))
+    });
+    let rolled_back_at = state.rolled_back.as_ref().map(|rollback| rollback.at);
+    let since = unsettled.map(|release| release.since).max()?;
+    since.max(rolled_back_at).max(Some(head.decided_at))
+}
+
+/// Whether unpublished content waits for a release whose new pods do not come up, while its old
+/// pods serve.
+#[must_use]
+pub fn is_any_stalled(head: &Head, inputs: &RolloutInputs) -> bool {
+    let is_stalled = |(workload, release): (&String, &Release)| {
+        let is_waiting = release.content.as_ref().is_some_and(|content| {
+            matches!(content.stage, ReleaseStage::Trying | ReleaseStage::Yielding)
+                && content.hash != head.hash
+        });
+        let is_late = |since: Timestamp| inputs.seconds_since(since) >= Times::REPORT_TIMEOUT;
+        let serving = inputs.pods.iter().filter(|pod| works(pod));
+        let mut serving = serving
+            .filter_map(|pod| template_in(workload, pod))
+            .peekable();
+        is_waiting
+            && release.since.is_some_and(is_late)
+            && serving.peek().is_some()
+            && !serving.any(|template| release.current.has(template))
+    };
+    head.rollout_state.health.releases.iter().any(is_stalled)
+}
+
+/// Whether the pods that gave the last verdict may be about to be replaced.
+///
+/// A deploy tool writes the ConfigMap before the workload, and old pods refuse it within
+/// milliseconds. Under `Recreate`, the first new pod even comes only after their end. Helm and Flux
+/// would fail a good release at the first sight of that verdict. A Canary waits before it chooses
+/// its pods instead.
+#[must_use]
+pub fn may_get_new_judges(head: &Head, inputs: &RolloutInputs) -> bool {
+    let state = &head.rollout_state;
+    let Some(rollback) = &state.rolled_back else {
+        return false;
+    };
+    let has_pod_specs = (state.rejected(&rollback.hash)).is_some_and(|of| !of.judges.is_empty());
+    let cause = state.rollback_cause(rollback);
+    let mut contents = state
+        .health
+        .releases
+        .values()
+        .filter_map(|of| of.content.as_ref());
+    let is_verdict_of_new_pods = contents.any(|content| content.hash == rollback.hash);
+    if !has_pod_specs || cause == RollbackCause::Aborted || is_verdict_of_new_pods {
+        return false;
+    }
+    let is_recent = inputs.seconds_since(rollback.at).cast_signed() < Times::RELEASE_LEAD;
+    let has_no_pods = inputs.templates().next().is_none();
+    inputs.may_precede_release(rollback.at) || (has_no_pods && is_recent)
+}
+
+/// Whether the content of a release was rolled back only because all pods failed together, and is
+/// due to return when they recover. A deploy tool would outlast that outage without Quorate.
+#[must_use]
+pub fn waits_for_end_of_outage(head: &Head, rollout: &Rollout, inputs: &RolloutInputs) -> bool {
+    let state = &head.rollout_state;
+    let record = (state.rolled_back.as_ref()).and_then(|rollback| state.rejected(&rollback.hash));
+    record.is_some_and(|record| {
+        let mut contents = (state.health.releases.values()).filter_map(|of| of.content.as_ref());
+        record.standing == ContentStanding::Withdrawn
+            && inputs.seconds_since(record.rollback.at) < rollout.progress_deadline().seconds()
+            && contents.any(|content| content.hash == record.rollback.hash)
+    })
+}

@@ -1,0 +1,664 @@
+//! The strategy Canary: a few pods, the canary pods, run the candidate first, in steps.
+//!
+//! A step chooses its canary pods among those that report ([`selection`]).
+//! Pods created during a step run the published revision until the next step, unless the candidate
+//! came with their pod spec.
+//!
+//! A step is complete when the canary pods have applied the candidate, the bake time is over and
+//! every gate has passed. Stale pods are not chosen. In a large cluster some pod is usually unable
+//! to report, and would block the step, so silent pods are ignored after a while. A few pods must
+//! not speak for many, so more than half of the canary pods must still have applied the candidate.
+//!
+//! A step waits while the old pods fail a gate too, and ends early if its pods are healthy while
+//! the old pods fail ([`Sides`]). Without the health gate, the health of a pod fails a step only if
+//! the pod keeps crashing.
+//!
+//! With the health gate, one more step follows if a workload has had no canary pod. This step comes
+//! last for two reasons. A pause must not follow pods that the author of the steps did not choose,
+//! and fifty workloads of one pod each must not all get the candidate first.
+
+use std::borrow::Cow;
+
+use jiff::Timestamp;
+use quorate_crds::{
+    ActiveRollout, Cure, IntOrPercent, ReplicaState, RollbackCause, Rollout, RolloutMode, Step,
+    Strategy, head::Head,
+};
+
+use super::{
+    Evaluation, RolloutOutcome,
+    selection::{self, Choice},
+};
+use crate::{
+    decide::{
+        facts::{
+            Progress, RolloutInputs, Times, Verdict,
+            words::{name_list, rejection_reasons, rough_duration},
+        },
+        pods::{self, Finding, Groups, Row, Sides, Victims},
+        verdict::{
+            gates::{Bake, GateResults},
+            offers,
+        },
+    },
+    observed::{
+        Pod, Refuser, ReplicaReport,
+        health::{Lifetime, Role},
+    },
+};
+
+/// The canary pods, by what they report about the candidate.
+struct Tally<'a> {
+    selected: usize,
+    applied: Vec<&'a Pod>,
+    rejected: Vec<&'a ReplicaReport>,
+    /// Pods that did not report in time and are ignored.
+    silent: usize,
+    waiting: Vec<&'a Pod>,
+}
+
+impl Tally<'_> {
+    /// The verdict when more than `allowed` pods reject the candidate.
+    fn refusal(&self, allowed: usize) -> Verdict {
+        let (rejected, total) = (self.rejected.len(), self.selected);
+        let reasons = rejection_reasons(self.rejected.iter().copied());
+        let by_check = |report: &&ReplicaReport| report.reload.refused_by == Some(Refuser::Check);
+        Verdict {
+            cause: if self.rejected.iter().any(by_check) {
+                RollbackCause::RefusedByCanary
+            } else {
+                RollbackCause::Rejected
+            },
+            reason: format!(
+                "{rejected} of {total} pods rejected it (allowed: {allowed}): {reasons}"
+            ),
+        }
+    }
+
+    fn has_applied(&self) -> bool {
+        self.waiting.is_empty() && !self.applied.is_empty() && self.silent * 2 < self.selected
+    }
+}
+
+/// Counts the canary pods that a step matches.
+fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) -> Tally<'a> {
+    let mut tally = Tally {
+        selected: 0,
+        applied: Vec::new(),
+        rejected: Vec::new(),
+        silent: 0,
+        waiting: Vec::new(),
+    };
+    let timed_out = inputs.seconds_since(active.since) >= Times::REPORT_TIMEOUT;
+    let (matches, victims) = (
+        among.matcher(),
+        Victims::of(inputs).filter(|victims| victims.obstacle().is_some()),
+    );
+    for (pod, replica) in inputs
+        .reporting()
+        .filter(|(pod, _)| matches(&pod.placement) && pod.health.role != Role::Replaced)
+    {
+        let state = replica.refers_to(&active.proposal).then_some(replica.state);
+        // A pod that has kept a value from the last rollback refuses any files until it is
+        // replaced. Its refusal says nothing about this candidate, so the step waits for the pod.
+        let is_stuck = state == Some(ReplicaState::Rejected)
+            && replica.reload.has_hook_worked
+            && victims.is_some_and(|victims| victims.has(pod));
+        if state == Some(ReplicaState::Rejected) && !is_stuck {
+            tally.rejected.push(replica);
+        }
+        if !active.selects(&pod.uid, replica.created_at) || replica.is_stale() {
+            continue;
+        }
+        tally.selected += 1;
+        match state {
+            Some(ReplicaState::Applied) => tally.applied.push(pod),
+            Some(ReplicaState::Rejected) if is_stuck => tally.waiting.push(pod),
+            Some(ReplicaState::Rejected) => {}
+            _ if timed_out && replica.reload.revision.is_none() => tally.silent += 1,
+            _ => tally.waiting.push(pod),
+        }
+    }
+    // If all pods belong to Jobs, possibly none of them lives as long as a bake time, and the step
+    // would never end. So a pod that has succeeded with the candidate counts as having applied it.
+    let matching = || inputs.pods.iter().filter(|pod| matches(&pod.placement));
+    if matching().all(|pod| pod.health.lifetime != Lifetime::Service) {
+        for pod in matching().filter(|pod| pod.health.lifetime == Lifetime::Succeeded) {
+            let report = inputs.replicas.get(&pod.uid);
+            if report
+                .is_some_and(|report| report.running_revision == Some(active.proposal.revision))
+            {
+                tally.selected += 1;
+                tally.applied.push(pod);
+            }
+        }
+    }
+    tally
+}
+
+/// The rules of a step. The index after the last step gives the extra step for workloads that have
+/// had no canary pod. Under a strategy without steps, that extra step tries an offer on one pod.
+#[must_use]
+pub fn rules_of_step(rollout: &Rollout, index: usize) -> Option<Cow<'_, Step>> {
+    let of_workloads = || Step {
+        pods: Some(IntOrPercent::Count(1)),
+        bake_time: match rollout.strategy {
+            Strategy::Canary => rollout.steps.iter().rev().find_map(|step| step.bake_time),
+            Strategy::Immediate | Strategy::Quorum => rollout.bake_time,
+        },
+        ..Step::default()
+    };
+    let own = rollout.steps.get(index).map(Cow::Borrowed);
+    own.or_else(|| (index == rollout.steps.len()).then(|| Cow::Owned(of_workloads())))
+}
+
+/// What the health of the pods says of a candidate, if no failure were tolerated.
+#[must_use]
+pub fn findings_of_step<'a>(
+    (rollout, head): (&Rollout, &Head),
+    active: &ActiveRollout,
+    inputs: &'a RolloutInputs,
+) -> Finding<'a> {
+    let rules = rules_of_step(rollout, active.mode.step().unwrap_or_default());
+    let asked = rules.and_then(|rules| rules.bake_time);
+    let bake = pods::bake_time(rollout, asked, &pods::canaries(active, inputs));
+    pods::of_candidate((rollout, head), active, (bake, 0), inputs)
+}
+
+/// When the step's bake time began. Only time in which the pods could judge the candidate counts.
+/// So the bake time begins after the step was resumed, after the last outage, and after the first
+/// pod of a release has become ready.
+fn bake_start(active: &ActiveRollout, groups: &Groups<'_>, inputs: &RolloutInputs) -> Timestamp {
+    let recorded = inputs
+        .baking_since
+        .filter(|at| *at >= active.since)
+        .map_or(inputs.now, |at| at.min(inputs.now));
+    let outages = inputs.gates.values().filter_map(|gate| gate.shared_at);
+    let of_release = groups.new.iter().map(|canary| &canary.pod.health);
+    let first_ready = of_release
+        .filter(|health| health.role == Role::New)
+        .filter_map(|health| Timestamp::from_second(health.start.ready?.at).ok())
+        .min()
+        .map(|at| at.min(inputs.now));
+    outages.chain(first_ready).fold(recorded, Ord::max)
+}
+
+pub(super) fn evaluate(
+    (rollout, head): (&Rollout, &Head),
+    active: &ActiveRollout,
+    inputs: &RolloutInputs,
+) -> Evaluation {
+    let index = active.mode.step().unwrap_or_default();
+    let Some(rules) = &rules_of_step(rollout, index) else {
+        return (RolloutOutcome::Wait, Progress::default());
+    };
+    // The pods of earlier steps say nothing about the zone or the nodes that this step names, so
+    // the pods that match this step are also counted by themselves.
+    let own = tally(active, rules, inputs);
+    let tally = tally(active, &Step::default(), inputs);
+    let (total, accepted, rejected) = (tally.selected, tally.applied.len(), tally.rejected.len());
+    let groups = Groups::of_candidate(active, inputs);
+    let full_bake = pods::bake_time(rollout, rules.bake_time, &groups.new);
+    let cure = Cure {
+        revision: active.proposal.revision,
+        step: index,
+    };
+    let is_cured = head.rollout_state.health.cure == Some(cure);
+    let bake = if is_cured { 0 } else { full_bake };
+    let limit = full_bake + rollout.progress_deadline().seconds();
+    let remaining = limit.saturating_sub(inputs.seconds_since(active.since));
+    let all_applied = rules.pause.is_none() && tally.has_applied() && own.has_applied();
+    let baking_since = bake_start(active, &groups, inputs);
+    let steps = rollout.steps.len().max(index + 1);
+    let progress = Progress {
+        total,
+        accepted,
+        rejected,
+        step: Some(index),
+        steps: Some(steps),
+        baking_since: all_applied.then_some(baking_since),
+        recheck_after: Some(remaining.max(1)),
+        ..Progress::default()
+    };
+    let step_name = format!("step {} of {steps}", index + 1);
+
+    let allowed = rollout.max_rejected().at_most(total);
+    if rejected > allowed {
+        let verdict = tally.refusal(allowed).within(&step_name);
+        return (RolloutOutcome::RollBack(verdict), progress);
+    }
+    // A pod that crashes on its reload never reports that it has applied the candidate. So health
+    // is judged now, and not only when all pods have reported.
+    let health = pods::of_candidate(
+        (rollout, head),
+        active,
+        (bake, allowed.saturating_sub(rejected)),
+        inputs,
+    );
+    if let Some(verdict) = verdict_of_health(rollout, &health) {
+        return (
+            RolloutOutcome::RollBack(verdict.within(&step_name)),
+            progress,
+        );
+    }
+    if inputs.control.promote == Some(active.proposal.revision) {
+        return (RolloutOutcome::Accept, progress);
+    }
+    let step = RunningStep {
+        rollout,
+        active,
+        inputs,
+        tally,
+        choice: Choice {
+            head,
+            proposal: &active.proposal,
+            inputs,
+        },
+        sides: Sides::compare((&groups, &health), (rollout, head), inputs),
+        health,
+        aftermath: Victims::of(inputs).and_then(Victims::obstacle),
+        index,
+        bake,
+        remaining,
+        step_name,
+    };
+    if let Some(next) = step.with_release() {
+        (RolloutOutcome::Update(next), progress)
+    } else if rules.pause.is_some() {
+        step.wait_for_person(progress)
+    } else if index == 0
+        && !selection::has_pods(&active.mode)
+        && step.choice.awaits_release(active.since)
+    {
+        step.wait_for_release(progress)
+    } else if own.selected == 0 {
+        step.select_other_pods(rules, progress)
+    } else if all_applied {
+        step.bake(rules, baking_since, progress)
+    } else {
+        step.wait_for_pods(progress)
+    }
+}
+
+fn verdict_of_health(rollout: &Rollout, health: &Finding<'_>) -> Option<Verdict> {
+    let Some(gate) = rollout.health_gate() else {
+        return health.crash_loop();
+    };
+    let verdict = health.blame().or_else(|| health.shared_failure())?;
+    Some(health.by_gate(&gate.name, verdict))
+}
+
+/// A step, with what its pods report.
+struct RunningStep<'a> {
+    rollout: &'a Rollout,
+    active: &'a ActiveRollout,
+    inputs: &'a RolloutInputs,
+    tally: Tally<'a>,
+    choice: Choice<'a>,
+    health: Finding<'a>,
+    sides: Sides,
+    /// Why the step must spare healthy pods: other pods have yet to recover from the last rollback.
+    aftermath: Option<String>,
+    index: usize,
+    /// The bake time, and the time until the time-out, in seconds.
+    bake: u64,
+    remaining: u64,
+    step_name: String,
+}
+
+impl RunningStep<'_> {
+    fn counts(&self) -> String {
+        let is_untried = self.rollout.health_gate().is_some() && self.health.is_untried();
+        let untried = if is_untried {
+            " (untried: no pod is known to have read it)"
+        } else {
+            ""
+        };
+        format!(
+            "{}: {} of {} applied{untried}",
+            self.step_name,
+            self.tally.applied.len(),
+            self.tally.selected
+        )
+    }
+
+    /// The step with the new pods of a release, and without the pods that they replace. The step's
+    /// time begins anew if it has no canary pod so far.
+    fn with_release(&self) -> Option<ActiveRollout> {
+        let is_first = self.tally.selected == 0;
+        Some(ActiveRollout {
+            mode: self.choice.with_release(self.active)?,
+            since: if is_first {
+                self.inputs.now
+            } else {
+                self.active.since
+            },
+            ..self.active.clone()
+        })
+    }
+
+    fn wait_for_release(&self, progress: Progress) -> Evaluation {
+        let progress = Progress {
+            message: format!(
+                "{}: waiting to see whether a new version comes with it",
+                self.step_name
+            ),
+            awaits_release: true,
+            recheck_after: Some(1),
+            ..progress
+        };
+        (RolloutOutcome::Wait, progress)
+    }
+
+    /// Whether the pods cannot judge the candidate, for a reason that is not the candidate's fault.
+    fn is_held(&self) -> bool {
+        self.rollout.health_gate().is_some() && (self.health.is_held() || self.aftermath.is_some())
+    }
+
+    /// Whether the deadline has passed. It does not apply while the pods cannot judge.
+    fn is_late(&self) -> bool {
+        self.remaining == 0 && !self.is_held()
+    }
+
+    /// Evaluates the gates for a bake time.
+    fn gates(&self, since: Timestamp, seconds: u64) -> GateResults {
+        let mut pods = self.health.witnesses(&self.tally.applied);
+        pods.retain(|pod| !pod.terminating);
+        let bake = Bake {
+            since,
+            seconds,
+            pods: &pods,
+        };
+        let mut results = bake.evaluate(&self.rollout.gates, self.is_late(), self.inputs);
+        match self.rollout.health_gate() {
+            Some(gate) => results.add_health(gate, &self.health),
+            None => results.unmet.extend(self.health.recent_crashes()),
+        }
+        results.failure = results.failure.or_else(|| self.outage());
+        results.unmet.extend(self.aftermath.clone());
+        results
+    }
+
+    /// Whether the canary pods work while the other pods fail. Healthy pods are chosen first, so a
+    /// few pods that are always down can be most of the others, and any candidate would look like a
+    /// cure. Pods that are down therefore count only if they are at least half of all pods.
+    fn is_cure(&self) -> bool {
+        let earlier = self.choice.head.rollout_state.health.cure;
+        let has_cured = earlier.is_some_and(|cure| cure.revision == self.active.proposal.revision);
+        let down = self
+            .inputs
+            .following()
+            .filter(|(pod, _)| !pod.ready)
+            .count();
+        let is_widespread =
+            self.sides.old.down_for.is_none() || down * 2 >= self.inputs.following().count();
+        self.sides.row == Row::Cure
+            && self.sides.new_well_for >= Some(Times::GRACE)
+            && (has_cured || is_widespread)
+    }
+
+    /// The verdict of an outage that the step no longer waits out. If the old pods had passed the
+    /// gate, the candidate may have caused the outage, so the step waits only briefly. Otherwise
+    /// the candidate may be the cure, so it stays until the deadline.
+    fn outage(&self) -> Option<Verdict> {
+        let mut gates = self.inputs.gates.values();
+        let began_in_this_step = gates.any(|gate| gate.is_shared() && gate.old_passed_at.is_some());
+        let patience = if self.remaining == 0
+            && self
+                .rollout
+                .steps
+                .get(self.index)
+                .is_none_or(|step| step.pause.is_none())
+        {
+            0
+        } else if began_in_this_step {
+            Times::SHARED_OUTAGE
+        } else {
+            return None;
+        };
+        self.sides.shared_gate_failure(patience, self.inputs)
+    }
+
+    /// Handles a step without canary pods: they have ended, are stale, or none has reported yet.
+    /// The step chooses other pods, because scaling down must not block a rollout.
+    fn select_other_pods(&self, rules: &Step, mut progress: Progress) -> Evaluation {
+        let Self {
+            rollout,
+            active,
+            inputs,
+            step_name,
+            ..
+        } = self;
+        // Pods that the last rollback has affected are replaced whatever the candidate does. So if
+        // the step had only such pods, their end does not count against the candidate.
+        let had_victims = matches!((&active.mode, &inputs.victims),
+            (RolloutMode::CanaryPods { pods, .. }, Some(victims))
+                if pods.is_subset(&victims.pods));
+        let was_shown = selection::has_pods(&active.mode) && !had_victims;
+        let (wanted, late) = if rules.is_targeted() {
+            (
+                " with the step's labels, zones and nodes",
+                "no pod with the step's labels, zones and nodes ran it",
+            )
+        } else {
+            ("", "every pod that ran it ended or became stale")
+        };
+        if was_shown && self.remaining == 0 {
+            let reason = format!("{step_name}: {late} within {}", rollout.progress_deadline());
+            return (RolloutOutcome::TimeOut(reason), progress);
+        }
+        let mode = self.choice.first_pods(self.chosen(), (self.index, rules));
+        if was_shown && selection::awaits_successor(active, &mode, inputs) {
+            progress.message = format!(
+                "{step_name}: waiting for the successor of its canary pod, since the only other pod that is ready must keep serving"
+            );
+            return (RolloutOutcome::Wait, progress);
+        }
+        if mode != active.mode {
+            progress.message = if was_shown {
+                format!(
+                    "{step_name}: choosing other canary pods: the former ones ended or are stale"
+                )
+            } else {
+                format!("{step_name}: choosing its canary pods")
+            };
+            // If the candidate kills its pods, a new deadline for each choice would let it spread
+            // from pod to pod. So the step's time runs on once any pod has had the candidate.
+            let since = if was_shown { active.since } else { inputs.now };
+            let next = ActiveRollout {
+                mode,
+                since,
+                ..(*active).clone()
+            };
+            return (RolloutOutcome::Update(next), progress);
+        }
+        progress.is_held = self.is_held();
+        let is_of_release =
+            (self.choice.head.rollout_state).comes_with_release(&active.proposal.hash);
+        progress.message = match &self.aftermath {
+            Some(aftermath) => format!("{step_name}: {aftermath}"),
+            None if is_of_release && !rules.is_targeted() => {
+                format!("{step_name}: waiting for a pod of the new version")
+            }
+            None => format!(
+                "{step_name}: no pod{wanted} reports that it follows the published Secret, so none can run it"
+            ),
+        };
+        (RolloutOutcome::Wait, progress)
+    }
+
+    /// Waits until all canary pods applied the candidate.
+    fn wait_for_pods(&self, mut progress: Progress) -> Evaluation {
+        let (counts, ignored) = (self.counts(), self.tally.silent);
+        let describe = |pod: &&Pod| match self.inputs.replicas.get(&pod.uid) {
+            Some(report) if report.reload.revision.is_some() => {
+                let why = report.reload.error.as_deref().unwrap_or("still reloading");
+                format!("{} ({why})", pod.name)
+            }
+            _ => pod.name.clone(),
+        };
+        let waiting: Vec<_> = self.tally.waiting.iter().map(describe).collect();
+        let waiting = name_list(waiting.iter().map(String::as_str));
+        if self.is_late() {
+            let within = self.rollout.progress_deadline();
+            let waiting_for = if waiting.is_empty() {
+                String::new()
+            } else {
+                format!("; no report from {waiting}")
+            };
+            return (
+                RolloutOutcome::TimeOut(format!(
+                    "{counts} within {within}; {ignored} did not report{waiting_for}"
+                )),
+                progress,
+            );
+        }
+        progress.is_held = self.aftermath.is_some();
+        progress.message = if let Some(aftermath) = &self.aftermath {
+            format!("{counts}; {aftermath}")
+        } else if waiting.is_empty() {
+            format!(
+                "{counts}; {ignored} do not report, too many to ignore; times out in {}",
+                rough_duration(self.remaining)
+            )
+        } else {
+            format!("{counts}; waiting for {waiting}")
+        };
+        let until_timeout =
+            Times::REPORT_TIMEOUT.saturating_sub(self.inputs.seconds_since(self.active.since));
+        progress.recheck_after = Some(until_timeout.min(self.remaining).max(1));
+        (RolloutOutcome::Wait, progress)
+    }
+
+    /// Waits until the bake time is over and all gates passed.
+    fn bake(&self, rules: &Step, since: Timestamp, mut progress: Progress) -> Evaluation {
+        let gates = self.gates(since, self.bake);
+        if let Some(failure) = gates.failure {
+            return (self.failed(failure), progress);
+        }
+        if self.aftermath.is_some() && self.sides.new_well_for >= Some(Times::GRACE) {
+            let mode = self
+                .choice
+                .with_awaited_pods(self.active.mode.clone(), rules);
+            if mode != self.active.mode {
+                let next = ActiveRollout {
+                    mode,
+                    since: self.inputs.now,
+                    ..self.active.clone()
+                };
+                return (RolloutOutcome::Update(next), progress);
+            }
+        }
+        let (counts, unmet) = (self.counts(), gates.unmet.join("; "));
+        progress.gates_due = gates.due;
+        progress.recheck_after = Some(gates.recheck_after);
+        let shared = self.inputs.gates.iter().find(|(_, gate)| gate.is_shared());
+        if let Some((name, error)) = shared.and_then(|(name, gate)| Some((name, gate.error()?))) {
+            progress.message =
+                format!("{counts}, waiting for the end of an outage; gate {name}: {error}");
+            (RolloutOutcome::Wait, progress)
+        } else if gates.remaining > 0 && self.is_cure() {
+            let cure = Cure {
+                revision: self.active.proposal.revision,
+                step: self.index,
+            };
+            (RolloutOutcome::Cure(cure), progress)
+        } else if gates.remaining > 0 {
+            progress.message = format!("{counts}, baking {} more", rough_duration(gates.remaining));
+            (RolloutOutcome::Wait, progress)
+        } else if unmet.is_empty() {
+            self.complete(progress)
+        } else if self.is_late()
+            && (gates.has_unready_pods
+                || self.inputs.seconds_since(since) >= self.bake + Times::LAST_GATE_CHECK)
+        {
+            let within = self.rollout.progress_deadline();
+            let reason = format!(
+                "{counts}, bake time over, but not all gates passed within {within}: {unmet}"
+            );
+            (RolloutOutcome::TimeOut(reason), progress)
+        } else {
+            progress.is_held = self.is_held();
+            progress.message = format!("{counts}, bake time over; {unmet}");
+            (RolloutOutcome::Wait, progress)
+        }
+    }
+
+    /// Waits in a pause step. The canary pods run the candidate meanwhile, so the gates go on.
+    fn wait_for_person(&self, mut progress: Progress) -> Evaluation {
+        progress.recheck_after = None;
+        let mut unmet = Vec::new();
+        if !self.tally.applied.is_empty() {
+            let gates = self.gates(self.active.since, u64::MAX);
+            if let Some(failure) = gates.failure {
+                return (self.failed(failure), progress);
+            }
+            progress.gates_due = gates.due;
+            progress.recheck_after = Some(gates.recheck_after);
+            // A person may end the pause at any time, so the gates are also evaluated as if the
+            // bake time were over, by their latest results.
+            unmet = self.gates(self.active.since, 0).unmet;
+        }
+        progress.awaits_resume =
+            self.inputs.control.resume != Some((self.active.proposal.revision, self.index + 1));
+        if progress.awaits_resume {
+            unmet.insert(0, "waiting for `kubectl quorate resume`".into());
+        } else if unmet.is_empty() {
+            return self.complete(progress);
+        }
+        progress.is_held = self.is_held();
+        progress.message = format!("{}; {}", self.counts(), unmet.join("; "));
+        (RolloutOutcome::Wait, progress)
+    }
+
+    fn failed(&self, verdict: Verdict) -> RolloutOutcome {
+        RolloutOutcome::RollBack(verdict.within(&self.step_name))
+    }
+
+    /// Begins the next step, or accepts the candidate after the last one.
+    fn complete(&self, mut progress: Progress) -> Evaluation {
+        progress.message = format!("{}; the step is complete", self.counts());
+        let mode = self.after_offer().or_else(|| self.next_step());
+        let Some(mode) = mode else {
+            return (RolloutOutcome::Accept, progress);
+        };
+        let next = ActiveRollout {
+            mode,
+            since: self.inputs.now,
+            ..self.active.clone()
+        };
+        (RolloutOutcome::Update(next), progress)
+    }
+
+    /// What follows when one pod has accepted an offer: the vote, or the rest of the first step.
+    fn after_offer(&self) -> Option<RolloutMode> {
+        offers::running(self.choice.head, &self.active.proposal.hash)?;
+        if self.rollout.strategy == Strategy::Quorum {
+            return Some(RolloutMode::Vote);
+        }
+        let first = self.rollout.steps.first().filter(|_| self.index == 0)?;
+        let mode = self.choice.extend(self.chosen(), (0, first));
+        (mode != self.active.mode).then_some(mode)
+    }
+
+    fn next_step(&self) -> Option<RolloutMode> {
+        let (steps, index) = (&self.rollout.steps, self.index + 1);
+        match steps.get(index) {
+            Some(rules) => Some(self.choice.extend(self.chosen(), (index, rules))),
+            None if index == steps.len() && self.rollout.health_gate().is_some() => {
+                selection::for_other_workloads(self.active, index, self.inputs)
+            }
+            None => None,
+        }
+    }
+
+    /// The canary pods so far. Until a pod is chosen, the pods that report decide whether the step
+    /// uses a list or a threshold.
+    fn chosen(&self) -> RolloutMode {
+        if selection::has_pods(&self.active.mode) {
+            self.active.mode.clone()
+        } else {
+            selection::nobody(self.rollout, self.inputs)
+        }
+    }
+}

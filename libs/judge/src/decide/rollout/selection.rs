@@ -1,0 +1,345 @@
+//! Chooses the canary pods of a step among the pods that follow the published Secret now. Healthy
+//! pods come first, in the order of their ranks. A canary pod stays a canary pod, even if a newer
+//! candidate replaces its candidate. While pods have not recovered from the last rollback, only
+//! those pods are chosen.
+//!
+//! If the candidate came with a release, its new pods join each step, and the pods that they
+//! replace are never chosen.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use quorate_crds::{
+    ActiveRollout, ContentRef, IntOrPercent, Rollout, RolloutMode, Step, head::Head, pod_id, rank,
+};
+
+use crate::{
+    decide::{
+        facts::RolloutInputs,
+        pods::{Exposure, Victims, is_unhealthy},
+        verdict::offers,
+    },
+    observed::{Pod, ReplicaReport, health::Role},
+};
+
+/// The longest list of canary pods. It takes 150 kB of the 256 KiB that the annotations of the
+/// published Secret may have.
+const MAX_LISTED: usize = 10_000;
+
+/// The most pods for which a rollout lists its canary pods although no step requires that. Every
+/// pod receives the list with each step.
+const LISTED_BY_DEFAULT: usize = 1000;
+
+/// The first step, before it has chosen pods.
+pub(super) fn nobody(rollout: &Rollout, inputs: &RolloutInputs) -> RolloutMode {
+    // A threshold on ranks would also give the candidate to pods outside the selector, which a
+    // pause must not allow. So a rollout with a pause lists its pods, as does a rollout with
+    // targeted steps or with pods that have a role in a release.
+    let needs_list = rollout
+        .steps
+        .iter()
+        .any(|step| step.is_targeted() || step.pause.is_some())
+        || inputs
+            .pods
+            .iter()
+            .any(|pod| pod.health.role != Role::Ordinary);
+    // An older sidecar may not understand a list of pods. Every sidecar that reports `applied_at`
+    // does, so a list is optional only if all pods with files report that field.
+    let mut with_files = inputs
+        .following()
+        .filter(|(_, report)| report.running_revision.is_some());
+    let allows_list = (1..=LISTED_BY_DEFAULT).contains(&inputs.following().count())
+        && with_files.all(|(_, report)| report.reload.applied_at.is_some());
+    if needs_list || allows_list {
+        RolloutMode::CanaryPods {
+            step: 0,
+            pods: BTreeSet::new(),
+        }
+    } else {
+        RolloutMode::CanaryStep {
+            step: 0,
+            threshold: 0,
+            created_before: Timestamp::UNIX_EPOCH,
+        }
+    }
+}
+
+/// Whether any pod was chosen.
+pub(super) fn has_pods(mode: &RolloutMode) -> bool {
+    match mode {
+        RolloutMode::Vote => false,
+        RolloutMode::CanaryStep { threshold, .. } => *threshold > 0,
+        RolloutMode::CanaryPods { pods, .. } => !pods.is_empty(),
+    }
+}
+
+/// The choice of canary pods for one candidate.
+#[derive(Clone, Copy)]
+pub(super) struct Choice<'a> {
+    pub head: &'a Head,
+    pub proposal: &'a ContentRef,
+    pub inputs: &'a RolloutInputs,
+}
+
+/// How well a pod suits as a canary, best first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Fitness {
+    /// The pod has tried the candidate that this candidate replaces, or has refused the values of
+    /// this offer. Choosing it again puts no second pod at risk, and keeps a second edit from
+    /// hiding what the first edit has done. A new pod of a release that is down without the
+    /// candidate is involved too.
+    Involved,
+    Healthy,
+    /// The pod has trouble already, so it would say little about the candidate.
+    Impaired,
+}
+
+impl Choice<'_> {
+    /// Whether the first step, which began at this time, must not choose pods yet. If the candidate
+    /// is meant for a release, an old pod may crash on it just while the release ends another old
+    /// pod. So the step waits while the first pod of a release may still come.
+    pub fn awaits_release(self, since: Timestamp) -> bool {
+        let state = &self.head.rollout_state;
+        let has_its_pods = state.comes_with_release(&self.proposal.hash)
+            || state.health.interrupted.is_some()
+            || offers::running(self.head, &self.proposal.hash).is_some();
+        !state.health.releases.is_empty() && !has_its_pods && self.inputs.may_precede_release(since)
+    }
+
+    /// Chooses the pods of a step that has none. An offer begins with a single pod.
+    pub fn first_pods(self, mode: RolloutMode, (index, rules): (usize, &Step)) -> RolloutMode {
+        let mut rules = rules.clone();
+        if index == 0 && offers::running(self.head, &self.proposal.hash).is_some() {
+            rules.pods = Some(IntOrPercent::Count(1));
+        }
+        self.extend(mode, (index, &rules))
+    }
+
+    fn fitness(self, pod: &Pod, report: &ReplicaReport) -> Fitness {
+        let interrupted = self.head.rollout_state.health.interrupted.as_ref();
+        let offer = offers::running(self.head, &self.proposal.hash);
+        let has_refused = offer
+            .and_then(|offer| offer.refused_by.as_ref())
+            .is_some_and(|id| *id == pod_id(&pod.uid));
+        let needs_it = pod.health.role == Role::New && !pod.ready;
+        if has_refused || needs_it || interrupted.is_some_and(|canaries| canaries.has(&pod.uid)) {
+            Fitness::Involved
+        } else if is_unhealthy(pod) || report.reload.has_hook_worked {
+            Fitness::Impaired
+        } else {
+            Fitness::Healthy
+        }
+    }
+
+    /// Whether a pod gets the candidate because of its pod spec, and so does not count toward the
+    /// size of a step. Such a pod has started on the candidate, or does not work yet.
+    fn joins_by_release(self, pod: &Pod, report: &ReplicaReport) -> bool {
+        let Some(template) = pod.health.template.as_ref() else {
+            return false;
+        };
+        let release = self
+            .head
+            .rollout_state
+            .health
+            .releases
+            .get(&template.workload);
+        let starts_on = release.and_then(|release| release.current.starts_on.as_ref());
+        let since = report.switched_at().unwrap_or_default();
+        let exposure = Exposure { pod, since };
+        let has_started_on_it =
+            report.has_files_of(self.proposal.revision) && exposure.has_started_with_files();
+        pod.health.role == Role::New
+            && starts_on == Some(&self.proposal.hash)
+            && (has_started_on_it || !exposure.works())
+    }
+
+    /// The canary pods with the new pods of a release, and without those that they replace.
+    /// Returns `None` if that changes nothing.
+    pub fn with_release(self, active: &ActiveRollout) -> Option<RolloutMode> {
+        let is_chosen =
+            |pod: &Pod, report: &ReplicaReport| active.selects(&pod.uid, report.created_at);
+        let belongs = |pod: &Pod, report: &ReplicaReport| {
+            self.joins_by_release(pod, report)
+                || is_chosen(pod, report) && pod.health.role != Role::Replaced
+        };
+        let pods = || self.inputs.following();
+        pods().find(|(pod, report)| belongs(pod, report) != is_chosen(pod, report))?;
+        let members = pods().filter(|(pod, report)| belongs(pod, report));
+        let mode = RolloutMode::CanaryPods {
+            step: active.mode.step()?,
+            pods: members
+                .take(MAX_LISTED)
+                .map(|(pod, _)| pod_id(&pod.uid))
+                .collect(),
+        };
+        (mode != active.mode).then_some(mode)
+    }
+
+    /// Adds the pods that the step waits for, because they have not recovered from the last
+    /// rollback. The candidate may be all that they need, for example if their password was
+    /// revoked.
+    pub fn with_awaited_pods(self, mut mode: RolloutMode, rules: &Step) -> RolloutMode {
+        let matches = rules.matcher();
+        let awaited = Victims::of(self.inputs)
+            .into_iter()
+            .flat_map(Victims::awaited);
+        let awaited = awaited
+            .filter(|pod| matches(&pod.placement) && self.inputs.replicas.contains_key(&pod.uid));
+        if let RolloutMode::CanaryPods { pods, .. } = &mut mode {
+            let room = MAX_LISTED.saturating_sub(pods.len());
+            pods.extend(awaited.take(room).map(|pod| pod_id(&pod.uid)));
+        }
+        mode
+    }
+
+    /// Moves `mode` to a step, and adds the pods that the step needs.
+    pub fn extend(self, mode: RolloutMode, (index, rules): (usize, &Step)) -> RolloutMode {
+        let (inputs, matches) = (self.inputs, rules.matcher());
+        let matching = inputs.following().filter(|(pod, report)| {
+            matches(&pod.placement) && may_try(pod, inputs) && !self.joins_by_release(pod, report)
+        });
+        let mut ranked: Vec<_> = matching
+            .map(|(pod, report)| {
+                (
+                    self.fitness(pod, report),
+                    rank(&self.proposal.uid, &pod.uid),
+                    &pod.uid,
+                )
+            })
+            .collect();
+        ranked.sort_unstable();
+        let needed = rules.size(ranked.len());
+        let victims = Victims::of(inputs);
+        if victims.is_some_and(Victims::are_most_pods_down) {
+            // Most pods are down since the last rollback, and a bad candidate could break the few
+            // that still serve. So the pods that are not ready are chosen first.
+            let ready: BTreeSet<_> = inputs
+                .pods
+                .iter()
+                .filter(|pod| pod.ready)
+                .map(|pod| &pod.uid)
+                .collect();
+            ranked.sort_by_key(|(.., uid)| ready.contains(uid));
+        }
+        let Some(victims) = victims.filter(|all| all.obstacle().is_some()) else {
+            return add(mode, index, (&ranked, needed), inputs);
+        };
+        let down: BTreeSet<_> = victims.down().map(|pod| &pod.uid).collect();
+        // While pods have not recovered from the last rollback, only those pods may try the
+        // candidate. A threshold on ranks would also give it to healthy pods, so a step that has no
+        // list chooses nobody.
+        let is_list = matches!(mode, RolloutMode::CanaryPods { .. });
+        ranked.retain(|(.., uid)| is_list && needed > 0 && down.contains(uid));
+        add(mode, index, (&ranked, ranked.len()), inputs)
+    }
+}
+
+/// Whether a step may choose a pod. A pod that needs the content of its own release would fail on
+/// any other candidate. So such a pod is chosen only if it is down and no ordinary pod is ready.
+fn may_try(pod: &Pod, inputs: &RolloutInputs) -> bool {
+    let can_judge = |other: &Pod| other.ready && other.health.role == Role::Ordinary;
+    match pod.health.role {
+        Role::Ordinary | Role::New => true,
+        Role::Replaced => false,
+        Role::Unsuited => !pod.ready && !inputs.pods.iter().any(can_judge),
+    }
+}
+
+/// Whether a step that has lost its canary pods must wait for their successors. Somebody may have
+/// deleted those pods because the candidate broke them. So the candidate must not go to the last
+/// serving pod of a workload while another pod is on its way.
+pub(super) fn awaits_successor(
+    active: &ActiveRollout,
+    next: &RolloutMode,
+    inputs: &RolloutInputs,
+) -> bool {
+    let next = ActiveRollout {
+        mode: next.clone(),
+        ..active.clone()
+    };
+    let mut chosen = inputs
+        .following()
+        .filter(|(pod, report)| next.selects(&pod.uid, report.created_at));
+    chosen.any(|(pod, _)| {
+        let peers = || {
+            inputs
+                .pods
+                .iter()
+                .filter(|peer| peer.uid != pod.uid && peer.health.workload == pod.health.workload)
+        };
+        let is_on_its_way = |peer: &Pod| {
+            peer.terminating
+                || (peer.health.start.ready.is_none()
+                    && peer.health.created_at >= active.since.as_second())
+        };
+        let expects_a_pod =
+            inputs.has_lost_pods || inputs.has_starting_pods || peers().any(is_on_its_way);
+        expects_a_pod && !peers().any(|peer| peer.ready && !peer.terminating)
+    })
+}
+
+/// Moves `mode` to a step that adds a healthy pod of each workload without a canary pod. Returns
+/// `None` if there is no such workload.
+pub(super) fn for_other_workloads(
+    active: &ActiveRollout,
+    index: usize,
+    inputs: &RolloutInputs,
+) -> Option<RolloutMode> {
+    let (mut tried, mut first) = (BTreeSet::new(), BTreeMap::<&str, Ranked<'_>>::new());
+    for (pod, report) in inputs.following() {
+        let workload = &*pod.health.workload;
+        if active.selects(&pod.uid, report.created_at) {
+            tried.insert(workload);
+        } else if !workload.is_empty() && pod.ready && !is_unhealthy(pod) && may_try(pod, inputs) {
+            let own = (
+                Fitness::Healthy,
+                rank(&active.proposal.uid, &pod.uid),
+                &pod.uid,
+            );
+            let best = first.entry(workload).or_insert(own);
+            *best = own.min(*best);
+        }
+    }
+    first.retain(|workload, _| !tried.contains(workload));
+    let ranked: Vec<_> = first.into_values().collect();
+    (!ranked.is_empty()).then(|| add(active.mode.clone(), index, (&ranked, ranked.len()), inputs))
+}
+
+/// A pod's fitness, its rank, and its uid.
+type Ranked<'a> = (Fitness, u64, &'a String);
+
+/// Moves `mode` to a step, in which `needed` of these pods are chosen.
+fn add(
+    mut mode: RolloutMode,
+    index: usize,
+    (ranked, needed): (&[Ranked<'_>], usize),
+    inputs: &RolloutInputs,
+) -> RolloutMode {
+    match &mut mode {
+        RolloutMode::Vote => {}
+        RolloutMode::CanaryStep {
+            step,
+            threshold,
+            created_before,
+        } => {
+            *step = index;
+            if let Some(last) = ranked.iter().take(needed).map(|(_, rank, _)| rank).max() {
+                let created = inputs.reporting().map(|(_, replica)| replica.created_at);
+                *threshold = (*threshold).max(*last);
+                *created_before = created.fold(*created_before, Timestamp::max);
+            }
+        }
+        RolloutMode::CanaryPods { step, pods } => {
+            *step = index;
+            let ids = ranked.iter().map(|(.., uid)| pod_id(uid));
+            let (chosen, others): (Vec<_>, Vec<_>) = ids.partition(|id| pods.contains(id));
+            let room = MAX_LISTED.saturating_sub(pods.len());
+            pods.extend(
+                others
+                    .into_iter()
+                    .take(needed.saturating_sub(chosen.len()).min(room)),
+            );
+        }
+    }
+    mode
+}

@@ -1,0 +1,494 @@
+//! Decides when content that was rolled back is tried again, because it may not have been the
+//! cause.
+//!
+//! | Evidence | The content returns |
+//! |---|---|
+//! | Pods later fail on the old content too | *Excused*: for a while, failed starts do not count |
+//! | It was rolled back in an outage that is over, or that a Secret has ended | *Retried*, once |
+//! | Another workload has got its Secret since, and may be its server | *Retried*, once its failed pod ends |
+//! | Its pods have failed only to start, and others serve | *Retried*, twice and minutes apart |
+//! | The old files did not end the failure, and the same pods recover later | *Retried*, once |
+//! | Its pods were broken before, and have been replaced | *Retried*, once |
+//! | It differs only in independent values | As an [offer](super::offers), for an hour |
+//!
+//! Guarantees that content returns a bounded number of times. If both contents keep failing, the
+//! newer content stays in the end, as it would without Quorate. Assumes that a fresh pod on the old
+//! content meets the same conditions as a fresh pod on the new content.
+
+use jiff::Timestamp;
+use quorate_crds::{
+    ContentStanding as Standing, Doubt, RejectedContent, RollbackCause, RolledBack, head::Head,
+};
+
+use super::{Case, gates_after_rollback::OldContent, offers, rejected};
+use crate::{
+    decide::{
+        delivery::replace,
+        facts::{RolloutInputs, Times, Traits, proofs},
+        pods::{
+            self, Exposure, Finding, Stage, Starts, Victims,
+            stage::{down_for, running_for},
+        },
+    },
+    observed::{Pod, Succession, health::Incident},
+};
+
+/// Content stays for good once it was retried this often because the old content fails too.
+const LAST_EXCUSE: u8 = 5;
+
+/// Content that has been retried this often no longer returns when another workload gets its
+/// Secret.
+const LAST_RETRY: u8 = 3;
+
+/// Whether these failures do not roll the published content back, because the old content has
+/// failed too. A pod that has worked since the content returned shows that the outage is over, so a
+/// later failure of that pod counts.
+#[must_use]
+pub fn excuses(head: &Head, finding: &Finding<'_>, inputs: &RolloutInputs) -> bool {
+    let holds = |rejected: &&RejectedContent| {
+        let is_for_this_code = rejected.code.is_none() || rejected.code.as_ref() == inputs.code();
+        rejected.standing == Standing::Excused && is_for_this_code
+    };
+    let Some(rejected) = head.rollout_state.rejected(&head.hash).filter(holds) else {
+        return false;
+    };
+    let since = head.decided_at.as_second();
+    let is_recent = inputs.now.as_second() < since + inputs.times.excuse(rejected.excuses);
+    finding.failed().all(|failed| {
+        if failed.pod.health.origin.is_none() {
+            return failed.is_judged_by_start();
+        }
+        let has_worked = Exposure { since, ..failed }.has_worked();
+        rejected.excuses >= LAST_EXCUSE || (!has_worked && (is_recent || failed.pod.ready))
+    })
+}
+
+/// Whether rolled back content may return soon, so that the pods must be listed.
+#[must_use]
+pub fn is_open(head: &Head, times: Times, now: Timestamp) -> bool {
+    let state = &head.rollout_state;
+    let last = state.rolled_back.as_ref();
+    let Some(rejected) = last.and_then(|rollback| state.rejected(&rollback.hash)) else {
+        return false;
+    };
+    let age = now.as_second() - rejected.rollback.at.as_second();
+    match rejected.standing {
+        _ if rejected.retry_at.is_some() => age < times.memory(),
+        // Without the right to evict, a broken pod stays until a person replaces it. That may take
+        // long, so content that is in doubt may return after the observation period too.
+        Standing::Blamed if rejected.doubt.is_some() => age < times.memory(),
+        Standing::Blamed => age < times.observation(),
+        Standing::Withdrawn => age < times.memory(),
+        Standing::Final | Standing::Retried | Standing::Excused => false,
+    }
+}
+
+/// Whether a rollback is about to end a pod that has failed. Content that returned now would keep
+/// that pod, and be rejected for the same failure. So the content waits, but only briefly, because
+/// the pod may never be ended.
+#[must_use]
+pub fn awaits_take_back(rollback: &RolledBack, inputs: &RolloutInputs) -> bool {
+    let is_fresh = inputs.seconds_since(rollback.at).cast_signed() < Times::GRACE;
+    let has_failed_pod = inputs
+        .staying_pinned()
+        .any(|pinned| pinned.hash.as_ref() == Some(&rollback.hash) && !pinned.pod.ready);
+    inputs.workload.is_some() && is_fresh && has_failed_pod
+}
+
+/// How rolled back content returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Return {
+    /// As any change, with this standing.
+    As(Standing),
+    /// As an offer to one pod.
+    Offer,
+}
+
+/// How rolled back content returns, if it is due.
+#[must_use]
+pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<Return> {
+    let (head, inputs) = (case.head, case.inputs);
+    let rejected = head.rollout_state.rejected(&rollback.hash)?;
+    let gates = OldContent::of(case);
+    let is_judged = case.rollout.health_gate().is_some()
+        || matches!(rejected.standing, Standing::Blamed | Standing::Withdrawn)
+        || rejected.offered_since.is_some()
+        || gates.is_some();
+    if !is_judged || inputs.is_aside() {
+        return None;
+    }
+    let mut witnesses = pods::readers(head, inputs);
+    witnesses.extend(pods::started(head, inputs));
+    let aftermath = Aftermath {
+        case,
+        rejected,
+        cause: head.rollout_state.rollback_cause(rollback),
+        since: rollback.at.max(head.decided_at).as_second(),
+        is_open: is_open(head, inputs.times, inputs.now),
+        gates,
+        witnesses,
+        starts: pods::starts(&case.rollout, head, inputs).at_any_time(),
+    };
+    let awaits_offer = rejected.offered_since.is_some()
+        && (rejected.retry_at.is_some() || rejected.standing.has_returned());
+    if awaits_offer && !aftermath.are_pinned() {
+        // The pods may still be reloading a revision that was just published. An offer must not
+        // overtake that revision, so it waits a moment.
+        let has_settled = inputs.seconds_since(head.decided_at).cast_signed() >= Times::REPORT_LAG;
+        let is_due = has_settled && offers::is_due(rejected, aftermath.old_content_fails(), inputs);
+        return is_due.then_some(Return::Offer);
+    }
+    let standing = if aftermath.has_gone_before_its_server() {
+        (!awaits_take_back(rollback, inputs)).then_some(Standing::Retried)
+    } else if aftermath.has_not_helped() {
+        aftermath.may_excuse().then_some(Standing::Excused)
+    } else {
+        aftermath.deserves_retry().then_some(Standing::Retried)
+    };
+    standing.map(Return::As)
+}
+
+/// The still older revision to restore first, when pods fail on the restored revision too. The
+/// restored revision was under observation at the rollback, so it may be the cause, but only of a
+/// failure that follows soon. A Secret that the pods lack is tried before the older revision,
+/// because their password may have been revoked.
+#[must_use]
+pub fn older_alternative(case: &Case<'_>, rollback: &RolledBack) -> Option<i64> {
+    let (state, inputs) = (&case.head.rollout_state, case.inputs);
+    let is_recent = inputs.seconds_since(rollback.at).cast_signed() < inputs.times.observation();
+    let mut sources = state.health.rejected_sources.iter();
+    let lacks_untried_secret = state.rejected(&rollback.hash)?.excuses == 0
+        && sources.any(|source| !source.is_released && rejected::is_secret(source));
+    let logged =
+        rejected::alternative(case.head).filter(|older| case.context.log.contains_key(older));
+    logged.filter(|_| is_recent && !lacks_untried_secret)
+}
+
+/// What has happened since a rollback.
+struct Aftermath<'a> {
+    case: &'a Case<'a>,
+    rejected: &'a RejectedContent,
+    cause: RollbackCause,
+    /// When the pods last got older content, in Unix seconds.
+    since: i64,
+    is_open: bool,
+    /// What the gates of a config say of the old content.
+    gates: Option<OldContent<'a>>,
+    /// The pods that have the old content.
+    witnesses: Vec<Exposure<'a>>,
+    starts: Starts,
+}
+
+impl<'a> Aftermath<'a> {
+    /// Whether all pods get their content by a restart, and none as new files.
+    fn are_pinned(&self) -> bool {
+        self.case.inputs.pods.is_empty()
+    }
+
+    fn is_most(&self, count: usize) -> bool {
+        count * 2 > self.witnesses.len()
+    }
+
+    fn has_waited(&self) -> bool {
+        let inputs = self.case.inputs;
+        inputs.now.as_second() - self.since >= inputs.times.aftermath()
+    }
+
+    fn is_withdrawn(&self) -> bool {
+        self.is_open && self.rejected.standing == Standing::Withdrawn
+    }
+
+    fn is_blamed(&self) -> bool {
+        self.is_open && self.rejected.standing == Standing::Blamed
+    }
+
+    /// Whether the content may have failed only because it came before its server. A client cannot
+    /// log in with a new password until the server has restarted with that password.
+    fn has_gone_before_its_server(&self) -> bool {
+        let (
+            Case {
+                head,
+                inputs,
+                context,
+                ..
+            },
+            rollback,
+        ) = (self.case, &self.rejected.rollback);
+        let tried_at =
+            (context.log.get(&rollback.revision)).map_or(rollback.at, |entry| entry.time);
+        inputs.protected.peer_has_secret_since > Some(tried_at.as_second())
+            && self.rejected.retries < LAST_RETRY
+            && !Traits::of(self.cause).is_refusal
+            && replace::hindrance(head, inputs, self.starts.deadline).is_none()
+    }
+
+    fn has_not_helped(&self) -> bool {
+        if self.are_pinned() {
+            // A restart with the newer content may be what ends the outage. So the content does not
+            // wait for the end of an outage that goes on with the old content.
+            let unready = self.witnesses.iter().filter(|witness| !witness.pod.ready);
+            let outage_goes_on =
+                self.is_withdrawn() && self.has_waited() && self.is_most(unready.count());
+            outage_goes_on || self.old_content_fails()
+        } else {
+            // Content that was rolled back in an outage waits for the end of the outage, because a
+            // canary pod would only meet that outage again.
+            let stays_broken = self.is_blamed() && self.files_have_not_helped();
+            stays_broken || (!self.is_withdrawn() && self.old_content_fails())
+        }
+    }
+
+    /// Whether pods fail on the old content, as they do when its password has been revoked. One pod
+    /// that cannot start is enough if the newer content can be tried without ending another pod.
+    fn old_content_fails(&self) -> bool {
+        let failing = self.witnesses.iter().map(|witness| witness.pod);
+        let failing: Vec<_> = failing.filter(|pod| self.keeps_failing(pod)).collect();
+        let ends_others = self.case.inputs.workload.as_ref().is_some_and(|workload| {
+            matches!(
+                workload.state.succession,
+                Succession::Recreate | Succession::Parallel
+            )
+        });
+        let one_is_enough = self.are_pinned() && !ends_others;
+        let cannot_start = failing.iter().any(|pod| Stage::of(pod) != Stage::Unready);
+        // A pod that has been down since the change says nothing about the old content, so it is
+        // left out of the total.
+        let is_left_over = |witness: &&Exposure<'_>| {
+            let is_victim =
+                Victims::of(self.case.inputs).is_some_and(|victims| victims.has(witness.pod));
+            is_victim
+                && witness
+                    .pod
+                    .health
+                    .lasting()
+                    .is_some_and(|down| down.from < self.since)
+        };
+        let heard = self.witnesses.len() - self.witnesses.iter().filter(is_left_over).count();
+        let has_secrets = !self.are_pinned() && self.case.withholds_secrets();
+        let fails_a_gate = has_secrets
+            && self
+                .gates
+                .as_ref()
+                .is_some_and(OldContent::has_stopped_working);
+        // Refused content normally stays rejected. But a check may have refused a password that was
+        // not valid yet, so content with Secrets may return unless it was aborted.
+        let may_return = !Traits::of(self.cause).is_refusal
+            || (has_secrets && self.cause != RollbackCause::Aborted);
+        may_return && (failing.len() * 2 > heard || (one_is_enough && cannot_start) || fails_a_gate)
+    }
+
+    /// Whether a pod has failed since the rollback, and not by a stray crash or a brief outage.
+    fn keeps_failing(&self, pod: &Pod) -> bool {
+        let Some((incident, _)) = self.starts.failure(pod) else {
+            return false;
+        };
+        let is_lasting = match Stage::of(pod) {
+            Stage::Crashing => {
+                self.starts.unusual_crashes(pod) > 1 && incident.run_time() < Some(Times::STRAY)
+            }
+            Stage::Uncreatable => true,
+            Stage::Starting => incident.exit.is_none() || running_for(pod) >= self.starts.deadline,
+            Stage::Unready => down_for(pod) >= Times::STILL_DOWN,
+            Stage::Ready | Stage::Resting | Stage::Stranded | Stage::Preparing => false,
+        };
+        is_lasting && incident.from >= self.since
+    }
+
+    /// Whether the content may be retried because the old content fails too. After the last such
+    /// retry the content stays for good, so that retry is allowed only when no pod serves.
+    fn may_excuse(&self) -> bool {
+        let Case { head, inputs, .. } = self.case;
+        let is_last = self.rejected.excuses >= LAST_EXCUSE - 1;
+        let is_down = self.are_pinned() && inputs.staying_pinned().all(|pinned| !pinned.pod.ready);
+        (!is_last || is_down) && replace::hindrance(head, inputs, self.starts.deadline).is_none()
+    }
+
+    fn deserves_retry(&self) -> bool {
+        if self.is_blamed() && self.cause == RollbackCause::Unready && self.has_recovered_with_it()
+        {
+            return true;
+        }
+        let is_time = self
+            .rejected
+            .retry_at
+            .is_some_and(|at| at <= self.case.inputs.now)
+            && self.rejected.offered_since.is_none();
+
+        // The workload may have been scaled down since the retry was planned, and the retry would
+        // then risk its only pod. So this is checked again.
+        let can_spare_a_pod = self.case.inputs.can_spare_a_pod() != Some(false);
+        let is_due = self.is_withdrawn()
+            || (self.is_open && is_time && can_spare_a_pod)
+            || (self.is_blamed() && self.was_innocent())
+            || self.has_outlasted_a_gate_failure();
+        is_due && self.are_all_well() && self.do_gates_allow_a_try()
+    }
+
+    /// Whether the outage is over, as far as gates can tell. The gates of a protected workload
+    /// delay a try only for a while, because the workload's restart may be what ends the outage.
+    fn do_gates_allow_a_try(&self) -> bool {
+        if let Some(gates) = &self.gates {
+            return gates.is_passing() || (!gates.is_failing() && self.has_waited());
+        }
+        let mut gates = self.case.inputs.gates.values();
+        self.has_waited() || gates.all(|gate| gate.old_failing_for().is_none())
+    }
+
+    /// Whether a gate went on failing with the old files, and a container that has kept running
+    /// passes the gate now. A container that has restarted may have been cured by the restart, so
+    /// it shows no outage. A successor that has struggled to start does show one.
+    fn has_outlasted_a_gate_failure(&self) -> bool {
+        let is_first_try = self.rejected.retries == 0 && self.rejected.excuses == 0;
+        let has_failed_too = self.gates.as_ref().is_some_and(OldContent::has_failed_too);
+        let victims = Victims::of(self.case.inputs);
+        let has_recovered = |witness: &Exposure<'_>| {
+            witness.pod.health.start.running_since < Some(self.since)
+                && victims.is_none_or(|victims| victims.damage(witness.pod).is_none())
+        };
+        let was_outage = self.witnesses.iter().any(has_recovered)
+            || self
+                .successors()
+                .any(|pod| self.has_struggled_to_start(pod));
+        is_first_try && has_failed_too && was_outage
+    }
+
+    /// Whether the pods with a sidecar have shown since the rollback that the change was not what
+    /// broke them.
+    fn was_innocent(&self) -> bool {
+        let inputs = self.case.inputs;
+        let is_victim = |pod: &&Pod| Victims::of(inputs).is_some_and(|victims| victims.has(pod));
+        let victims: Vec<_> = inputs.pods.iter().filter(is_victim).collect();
+        let reloads_again = |pod: &&Pod| {
+            let report = inputs.replicas.get(&pod.uid);
+            pod.health.start.running_since < Some(self.since)
+                && report.is_some_and(|report| report.reload.error.is_none())
+        };
+        let is_doubt_confirmed = match self.rejected.doubt {
+            Some(Doubt::BrokenBefore) => victims.is_empty() && self.successors().next().is_some(),
+            Some(Doubt::OldFilesRefused) => {
+                !victims.is_empty() && victims.iter().all(reloads_again)
+            }
+            Some(Doubt::RecoveredWithIt) => true,
+            Some(Doubt::DuringRotation | Doubt::Unknown) | None => false,
+        };
+        // A pod that stays down on its old files shows that the change was not the cause. The wait
+        // is shorter for an application that is told of new files, because it has no reason to be
+        // slow. It is also shorter for a single pod, which has no peers that could show an outage.
+        let patience = |victim: Exposure<'_>| {
+            if victim.pod.health.is_told || self.witnesses.len() == 1 {
+                Times::GRACE
+            } else {
+                Times::RECOVERY
+            }
+        };
+        is_doubt_confirmed
+            || self.most_victims(|victim| {
+                victim.has_crashed_anew() || has_stayed_down(victim, patience(victim))
+            })
+            || self
+                .successors()
+                .any(|pod| self.has_struggled_to_start(pod))
+    }
+
+    /// Whether a pod with a sidecar has needed clearly more time or more attempts than usual to
+    /// start on the old files. Such a pod has met the outage in place of the pod that was evicted.
+    fn has_struggled_to_start(&self, pod: &Pod) -> bool {
+        let health = &pod.health;
+        let Some(known) = proofs::starts(self.case.head, health.code.as_deref()).next() else {
+            return false;
+        };
+        let longest = known.start.seconds * 2 + Times::GRACE + health.probes.recovery;
+        health.crashes() > known.start.crashes
+            || health.start.ready.is_some_and(|ready| ready.took > longest)
+    }
+
+    /// Whether a pod that still has the rejected content has become ready again by itself.
+    fn has_recovered_with_it(&self) -> bool {
+        let hash = Some(&self.rejected.rollback.hash);
+        let mut all = self.case.inputs.pinned.iter();
+        all.any(|pinned| {
+            let exposure = Exposure {
+                pod: &pinned.pod,
+                since: 0,
+            };
+            let is_outage = |loss: &Incident| {
+                loss.until >= Some(self.since) && loss.exit.is_none() && exposure.is_overdue(loss)
+            };
+            let has_recovered = pinned.pod.ready && exposure.incidents().any(is_outage);
+            pinned.hash.as_ref() == hash && has_recovered && pinned.pod.health.crashes() == 0
+        })
+    }
+
+    /// Whether all pods that were healthy before the change are healthy again, and so could judge
+    /// another try.
+    fn are_all_well(&self) -> bool {
+        let Case { head, inputs, .. } = self.case;
+        let unhealthy = head.rollout_state.health.unhealthy.as_ref();
+        let is_steady = |pod| Exposure { pod, since: 0 }.is_steady(Times::RECOVERY);
+        let counts =
+            |pod: &&Pod| !pod.terminating && unhealthy.is_none_or(|all| !all.has(&pod.uid));
+        let mut following = inputs.pods.iter().filter(counts);
+        let pinned = inputs.staying_pinned().map(|pinned| &pinned.pod);
+        // A pod that has no node is normally ignored. But a missing member may be all that its
+        // peers can spare, and a try would end a second member. So members always count.
+        let mut placed =
+            pinned.filter(|pod| pod.health.is_member || Stage::of(pod) != Stage::Stranded);
+        !self.witnesses.is_empty()
+            && following.all(|pod| is_steady(pod) && !pods::is_unhealthy(pod))
+            && placed.all(|pod| is_steady(pod) || only_recycles(pod))
+    }
+
+    fn successors(&self) -> impl Iterator<Item = &'a Pod> {
+        let all = self.witnesses.iter().map(|witness| witness.pod);
+        all.filter(|pod| pod.health.created_at >= self.since)
+    }
+
+    /// Whether `holds` is true of most pods with a sidecar that had failed with the content.
+    fn most_victims(&self, holds: impl Fn(Exposure<'a>) -> bool) -> bool {
+        let inputs = self.case.inputs;
+        let earliest = self.rejected.rollback.at.as_second() - inputs.times.observation();
+        let had_failed = |witness: &&Exposure<'_>| {
+            let health = &witness.pod.health;
+            let mut incidents = health.incidents.iter();
+            health.created_at < self.since
+                && Victims::of(inputs).is_some_and(|all| all.has(witness.pod))
+                && incidents.any(|incident| (earliest..=witness.since).contains(&incident.from))
+        };
+        let failed: Vec<_> = self.witnesses.iter().filter(had_failed).collect();
+        failed.iter().filter(|victim| holds(***victim)).count() * 2 > failed.len()
+    }
+
+    /// Whether pods with a sidecar go on failing with their old files.
+    fn files_have_not_helped(&self) -> bool {
+        // The rejected content may have spoilt data that a pod keeps, so that the pod fails on any
+        // files. A ready successor shows that the old files work, and outweighs such a pod.
+        if self.successors().any(|pod| pod.ready) {
+            return false;
+        }
+        let fails_too = self
+            .successors()
+            .any(|pod| self.starts.failure(pod).is_some());
+        let have_recovered = self.most_victims(|victim| victim.is_steady(0));
+        let keep_crashing = self
+            .most_victims(|victim| victim.has_crashed_anew() && !victim.is_steady(Times::STRAY));
+        (fails_too && !have_recovered) || (keep_crashing && self.has_waited())
+    }
+}
+
+/// Whether a pod ends after its work, and nothing else has happened to it lately.
+fn only_recycles(pod: &Pod) -> bool {
+    let since = pod.health.listed_at - Times::RECOVERY;
+    matches!(Stage::of(pod), Stage::Ready | Stage::Resting)
+        && pod.health.ends().any(Incident::is_finish)
+        && Exposure { pod, since }.incidents().next().is_none()
+}
+
+/// Whether a pod was down for long on its old files, and has recovered without a restart. The old
+/// files were then not what cured the pod.
+fn has_stayed_down(victim: Exposure<'_>, seconds: i64) -> bool {
+    let health = &victim.pod.health;
+    let limit = victim.since + seconds + health.probes.recovery;
+    let mut incidents = health.incidents.iter();
+    health.start.running_since < Some(victim.since)
+        && incidents.any(|incident| incident.from <= victim.since && incident.until >= Some(limit))
+}

@@ -1,0 +1,40 @@
+//! What the operator has observed of a config, its pods and its workloads, as plain data.
+
+mod configs;
+mod delivery;
+mod gates;
+pub mod health;
+pub mod outputs;
+pub mod peers;
+pub mod plain_pods;
+mod pods;
+pub mod protections;
+mod published;
+mod selected;
+mod snapshot;
+mod sources;
+mod templates;
+mod versions;
+mod writes;
+
+pub use configs::{AccessStatus, Family, Withheld, WithheldReason, config_ref, key_of};
+pub use delivery::{Checks, Delivery, OutputPass};
+pub use gates::{Endpoints, GateError, GateResult, GateState, OldAnswers};
+pub use pods::{Pod, Reload, ReplicaReport};
+pub use published::{Published, versioned, watched};
+pub use quorate_crds::Refuser;
+pub use selected::{Member, Members, Size};
+pub use snapshot::{
+    ArchiveFailure, Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead,
+    PublishedHead, Version,
+};
+pub use sources::{SourceChange, SourceContent, SourceSnapshot, SourceWrite, Writer};
+pub use templates::{
+    Availability, Marks, Succession, TEMPLATE_BUDGET, Template, TemplateKind, Templates,
+    WorkloadsUnknown,
+};
+pub use versions::{
+    Batch, COPY_INFIX, Deployer, Limit, ObservedWorkload, RestartCost, ShownVerdict, TemplateId,
+    TemplateVersion, Wait, revision_name,
+};
+pub use writes::{LastWrite, Tool};

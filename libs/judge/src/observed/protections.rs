@@ -1,0 +1,27 @@
+//! What is known of the sources and the release of a protected workload.
+
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
+
+/// A line of `helm history`.
+#[derive(Clone, Copy, Debug)]
+pub struct HelmRevision {
+    /// Its number.
+    pub number: i64,
+    /// When it began.
+    pub began: Timestamp,
+    /// Whether Helm has reported success for it.
+    pub has_succeeded: bool,
+}
+
+/// Since when the pods lack the change of a source.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Lack {
+    /// The keys that have changed.
+    pub keys: BTreeSet<String>,
+    /// By the source's own record of its changes.
+    pub since: Timestamp,
+    /// When this operator first saw it.
+    pub seen_at: Timestamp,
+}

@@ -1,0 +1,154 @@
+//! Says which keys of which layers a new change has touched, when, and by which tool.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_crds::{ChangedSource, DistributedConfig, WorkloadChange};
+use quorate_resolve::{
+    SourceKind, SourceRef,
+    difference::{ChangedKeys, Origins},
+};
+
+use super::Facts;
+use crate::{
+    Key,
+    observed::{LastWrite, SourceChange, config_ref, versioned},
+    status::{
+        account::history::{MAX_NAMES, waiting},
+        truncated,
+    },
+};
+
+/// The limit for the name of a key, in bytes.
+const MAX_KEY_BYTES: usize = 120;
+
+/// Describes a new change. `lacking` is the previous change if the compared revision does not have
+/// it, so that it may be a part of the new change.
+pub(super) fn describe(
+    facts: &Facts<'_>,
+    mut changed: ChangedKeys,
+    lacking: Option<&WorkloadChange>,
+) -> WorkloadChange {
+    if let Some(cluster) = &facts.findings.decided_by {
+        // The files come from another cluster, whose objects are not known here. This cluster's
+        // objects have not caused the change, so only the other cluster is named.
+        let source = ChangedSource {
+            name: format!("cluster/{cluster}"),
+            layer: None,
+            keys: first_keys(&changed.into_values().flatten().collect()),
+        };
+        return waiting(facts.inputs.now, None, vec![source]);
+    }
+    let (key, rewritten) = (Key::of(facts.config), rewritten(facts));
+    let origins = Origins {
+        config: facts.config,
+        sources: &facts.written.sources.content,
+    };
+    let is_still_lacking = |source: &SourceRef| {
+        let mut earlier = lacking.into_iter().flat_map(|change| &change.sources);
+        earlier.any(|earlier| earlier.keys.is_empty() && earlier.name == name(source, &key))
+    };
+    // The changed keys do not show a change in the values of a Secret, in a template, or in a
+    // document that does not parse. So such a source is named if it was rewritten.
+    let has_keys = changed.values().any(|keys| !keys.is_empty());
+    for (source, _) in all_sources(facts) {
+        let is_secret = source.kind == SourceKind::Secret;
+        let is_named = changed.keys().any(|(named, _)| *named == source);
+        let is_touched = rewritten.contains(&source) || is_secret && is_still_lacking(&source);
+        if is_touched && !is_named && (is_secret || !has_keys) {
+            let layer = origins.layer_of(&source);
+            changed.insert((source, layer), BTreeSet::new());
+        }
+    }
+    let writes = changed
+        .keys()
+        .filter_map(|(source, _)| Some((source, last_write(facts, source)?)));
+    let write = writes.max_by_key(|(source, write)| (rewritten.contains(source), write.at));
+    // A write that only removes keys leaves no entry in managedFields, so the last entry may belong
+    // to an earlier change. An entry that is older than the previous change is ignored.
+    let earlier = facts.previous.map(|account| {
+        let last = account.changes().first();
+        last.map_or(account.since.0, |last| last.time.0)
+    });
+    let write =
+        (write.map(|(_, write)| write)).filter(|write| earlier.is_none_or(|at| write.at >= at));
+    let sources = changed
+        .into_iter()
+        .map(|((source, layer), keys)| ChangedSource {
+            name: name(&source, &key),
+            layer,
+            keys: first_keys(&keys),
+        });
+    waiting(
+        write.as_ref().map_or(facts.inputs.now, |write| write.at),
+        write.map(|write| write.tool.to_string()),
+        sources.take(MAX_NAMES).collect(),
+    )
+}
+
+fn first_keys(keys: &BTreeSet<String>) -> Vec<String> {
+    let first = keys.iter().take(MAX_NAMES);
+    first.map(|key| truncated(key, MAX_KEY_BYTES)).collect()
+}
+
+/// The config itself and the objects that it reads, each with its name among the versions.
+fn all_sources(facts: &Facts<'_>) -> impl Iterator<Item = (SourceRef, String)> {
+    let named = versioned(facts.config, &facts.written.sources.content).into_iter();
+    named.chain([(config_ref(&Key::of(facts.config)), String::new())])
+}
+
+/// The objects of `all_sources` that were written since the last status.
+fn rewritten(facts: &Facts<'_>) -> BTreeSet<SourceRef> {
+    let Some(status) = &facts.config.status else {
+        return BTreeSet::new();
+    };
+    let versions: BTreeMap<_, _> = facts.snapshot.view.versions().collect();
+    let own = config_ref(&Key::of(facts.config));
+    let is_rewritten = |(source, name): &(SourceRef, String)| {
+        if *source == own {
+            return status.observed_generation != facts.config.metadata.generation;
+        }
+        // An older operator wrote no `status.account`, and a source may have waited since before
+        // its last status. So the sources that such a status lists as waiting count too.
+        status.observed_sources.get(name) != versions.get(name)
+            || status.account.is_none() && status.waiting_sources.contains(name)
+    };
+    all_sources(facts)
+        .filter(is_rewritten)
+        .map(|(source, _)| source)
+        .collect()
+}
+
+fn last_write(facts: &Facts<'_>, source: &SourceRef) -> Option<LastWrite> {
+    let sources = &facts.written.sources;
+    // The last author of another config's spec need not be the author of its published file. So the
+    // last write of a spec is used only if no published file is read from that config.
+    if source.kind != SourceKind::DistributedConfig || sources.publications.contains_key(source) {
+        return sources.last_write(source);
+    }
+    let config: &DistributedConfig = match sources.content.configs.get(source) {
+        Some(other) => other.as_deref()?,
+        None => facts.config,
+    };
+    Some(SourceChange::of(config, "DistributedConfig")?.last_write())
+}
+
+/// Names an object as kubectl takes it.
+fn name(
+    SourceRef {
+        kind,
+        namespace,
+        name,
+    }: &SourceRef,
+    config: &Key,
+) -> String {
+    let kind = match kind {
+        SourceKind::DistributedConfig => "dcfg",
+        SourceKind::ConfigMap => "configmap",
+        SourceKind::Secret => "secret",
+    };
+    if *namespace == config.namespace {
+        format!("{kind}/{name}")
+    } else {
+        format!("{kind}/{name} -n {namespace}")
+    }
+}

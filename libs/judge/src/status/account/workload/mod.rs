@@ -1,0 +1,206 @@
+//! Finds the state of a protected workload, and the other details of its status.
+//!
+//! `changes` continues the list of changes, `state` reads the decision of a run, and the other
+//! modules describe the pods, the release and the configs that its sidecars read.
+
+mod changes;
+mod notes;
+mod plain_pods;
+mod pods;
+mod read_configs;
+mod release;
+mod slow_start;
+mod state;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use quorate_crds::{
+    Account, BakeProgress, ChangeOutcome, ChangedSource, DistributedConfig, PinEffect, PodVersion,
+    RestartStatus, WorkloadChange, WorkloadState, head::Head,
+};
+use quorate_resolve::Problems;
+
+use self::changes::Changes;
+pub use self::{
+    notes::{add_readers, rejected_sources},
+    read_configs::{Neighbour, news_for_readers},
+};
+use super::{About, Builder, Detail, PinnedSources, Reading, Told, is_return};
+use crate::{
+    decide::{
+        ApplyOutcome,
+        delivery::rotation::ServingPods,
+        facts::{PinnedPod, RolloutInputs, rollout_of},
+        pods::{Row, Sides, starts, working_times},
+    },
+    observed::{Log, ObservedWorkload, SourceWrite, protections::HelmRevision},
+    status::{ConditionSet, Findings, LackingSource, count, grounds},
+};
+
+/// What a run knows of a protected workload.
+pub struct Facts<'a> {
+    /// Its config, as the run has read it.
+    pub config: &'a DistributedConfig,
+    /// The conditions that follow from the decision.
+    pub conditions: &'a ConditionSet,
+    /// The result of the decision.
+    pub outcome: &'a ApplyOutcome,
+    /// The problems of the sources, while an earlier change is tried.
+    pub problems: Option<&'a Problems>,
+    /// What was found of the sources.
+    pub findings: &'a Findings,
+    /// The published revision.
+    pub head: &'a Head,
+    /// The history.
+    pub log: &'a Log,
+    /// The pods, the gates and the time.
+    pub inputs: &'a RolloutInputs,
+    /// The workload.
+    pub workload: &'a ObservedWorkload,
+    /// How far the workload has come with the published revision.
+    pub restart: Option<&'a RestartStatus>,
+    /// The configs that its sidecars read.
+    pub configs: &'a [Neighbour],
+    /// The revisions of its Helm release, oldest first.
+    pub helm_history: &'a [HelmRevision],
+    /// The status of the previous run.
+    pub previous: Option<&'a Account>,
+}
+
+impl Facts<'_> {
+    /// The two revisions whose difference [`Self::tell`] needs, if there is a new change.
+    #[must_use]
+    pub fn revisions_to_compare(&self) -> Option<[i64; 2]> {
+        Changes::continued(self).revisions_to_compare()
+    }
+
+    /// Builds the status. `changed` is the difference between those revisions.
+    #[must_use]
+    pub fn tell(&self, changed: Option<Vec<ChangedSource>>) -> Told {
+        let mut changes = Changes::continued(self);
+        changes.record(changed);
+        let mut reading = state::read(self, changes.current());
+        let change = changes.settle(&reading);
+        let (state, subject, history) = (reading.state, change.as_ref(), changes.into_changes());
+        let is_degraded = reading.detail == Some(Detail::Degraded);
+        if is_degraded || (state, reading.about) == (WorkloadState::Failing, About::Pods) {
+            reading = read_configs::suspect(reading, self.configs);
+        }
+        let is_return = subject.is_some_and(|change| is_return(change, &history));
+        // A return brings the old version back, so the pods that have this change count as old.
+        let version =
+            |pinned: &PinnedPod| match (pods::has_change(self, &reading, pinned), is_return) {
+                (true, false) | (false, true) => PodVersion::New,
+                _ => PodVersion::Old,
+            };
+        let pods = pods::groups(self.inputs, version);
+        let builder = Builder {
+            config: self.config,
+            conditions: self.conditions,
+            previous: self.previous,
+            rollback: Some(self.head).zip(self.head.rollout_state.rolled_back.as_ref()),
+            reading: &reading,
+            now: self.inputs.now,
+        };
+        builder.finish(Account {
+            serving: pods::serving(&pods, self.workload.state.desired, &reading),
+            next: release::next_step(self, &reading, subject),
+            way_back: (release::brought_template(self, subject) && !is_return)
+                .then(|| release::way_back(self, subject)),
+            judged: self.judged(state, subject),
+            bake: (state == WorkloadState::Trying).then(|| self.bake()),
+            desired: count(self.workload.state.desired),
+            pods,
+            notes: notes::of(self, &reading, subject),
+            actions: release::actions(self, &reading, subject),
+            pin: self.pin(),
+            lacking_secrets: self
+                .without_rotated_secrets()
+                .map(|old| old.rotation.secrets.iter().cloned().collect())
+                .unwrap_or_default(),
+            configs: self.configs.iter().map(Neighbour::describe).collect(),
+            history,
+            ..builder.begin(subject)
+        })
+    }
+
+    fn pin(&self) -> Option<Box<PinEffect>> {
+        let pinned_at = SourceWrite::of(self.config).map(|write| write.at);
+        let mut writes =
+            (self.lacking()).filter_map(|lacking| self.findings.writes.get(&lacking.source));
+        let sources = PinnedSources {
+            digest: self.findings.behind_pin.as_deref()?,
+            predate_pin: writes
+                .all(|write| pinned_at.is_none_or(|pinned_at| write.at <= pinned_at)),
+            are_published: self.lacking().next().is_none(),
+        };
+        sources.effect(self.config, self.previous)
+    }
+
+    fn serving_pods(&self) -> Option<ServingPods<'_>> {
+        let starts = starts(&rollout_of(&self.config.spec), self.head, self.inputs);
+        ServingPods::of(self.head, self.inputs, starts)
+    }
+
+    /// The old pods, if some of them lack a Secret that was written while a release was stalled.
+    fn without_rotated_secrets(&self) -> Option<ServingPods<'_>> {
+        self.serving_pods()
+            .filter(|old| old.lacking().next().is_some())
+    }
+
+    fn is_baking(&self) -> bool {
+        self.head.rollout_state.baking_since.is_some() && self.config.spec.pin.is_none()
+    }
+
+    fn sides(&self) -> Sides {
+        Sides::of(&rollout_of(&self.config.spec), self.head, self.inputs)
+    }
+
+    /// The sources whose changes the published content lacks. They were found before this run's
+    /// decision. If that decision has published, only the sources that are held still count.
+    fn lacking(&self) -> impl Iterator<Item = &LackingSource> {
+        let has_published = matches!(self.outcome, ApplyOutcome::Published { .. });
+        let all = self.findings.lacking.iter();
+        all.filter(move |lacking| lacking.hold.is_some() || !has_published)
+    }
+
+    fn bake(&self) -> BakeProgress {
+        let sides = self.sides();
+        let tried = working_times(self.head, self.inputs).max();
+        let end = |tried: u64| self.inputs.now.as_second() + sides.needed - tried.cast_signed();
+        let end = tried.filter(|_| sides.row == Row::Open).map(end);
+        BakeProgress {
+            seconds: sides.needed,
+            ends_at: end.and_then(|end| Timestamp::from_second(end).ok().map(Time)),
+        }
+    }
+
+    fn judged(&self, state: WorkloadState, change: Option<&WorkloadChange>) -> Option<String> {
+        let change = change.filter(|_| !state.needs_person())?;
+        let tries_releases = self.config.spec.workload.as_ref()?.releases;
+        let is_restart = change.fields == [WorkloadChange::RESTART];
+        match change.outcome {
+            ChangeOutcome::Trying | ChangeOutcome::Passed | ChangeOutcome::Promoted => {
+                grounds::line(self.config, self.head, self.inputs)
+            }
+            ChangeOutcome::Untried
+                if change.sources.is_empty() && !tries_releases && !is_restart =>
+            {
+                Some(
+                    "not judged, because only `quorate.io/protect: releases` tries a pod spec"
+                        .into(),
+                )
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Adds what is known of the pods to a status that has no verdict.
+pub(super) fn count_pods(account: &mut Account, inputs: &RolloutInputs, reading: &Reading) {
+    account.pods = pods::groups(inputs, |_| PodVersion::New);
+    if let Some(workload) = &inputs.workload {
+        account.desired = count(workload.state.desired);
+        account.serving = pods::serving(&account.pods, workload.state.desired, reading);
+    }
+}

@@ -1,0 +1,62 @@
+//! Shows the last check of each gate.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use quorate_crds::{DistributedConfig, Gate, GateStatus};
+
+use super::{MAX_NOTE_BYTES, truncated, whole_seconds};
+use crate::{
+    decide::{
+        facts::{RolloutInputs, rollout_of},
+        verdict::implied_gates::with_implied,
+    },
+    observed::GateError,
+    observed::GateState,
+};
+
+/// Returns the checks in memory. An entry of `shown` stays until there is a newer check, so that it
+/// outlasts its step, a restart, and a change of the bounds that it was compared with.
+pub(super) fn statuses(
+    config: &DistributedConfig,
+    shown: &[GateStatus],
+    inputs: Option<&RolloutInputs>,
+) -> Vec<GateStatus> {
+    let status = |gate: &Gate| {
+        let old = shown.iter().find(|old| old.name == gate.name);
+        let new = inputs.and_then(|inputs| gate_status(gate, inputs.gates.get(&gate.name)?));
+        let is_shown = |new: &GateStatus| {
+            old.is_some_and(|old| {
+                (&old.checked_at, old.failures, &old.inconclusive)
+                    == (&new.checked_at, new.failures, &new.inconclusive)
+            })
+        };
+        new.filter(|new| !is_shown(new)).or_else(|| old.cloned())
+    };
+    let own = &rollout_of(&config.spec).gates;
+    let all = inputs.map_or(own.into(), |inputs| with_implied(own, inputs));
+    all.iter().filter_map(status).collect()
+}
+
+/// Describes the last check of a gate.
+#[must_use]
+pub fn gate_status(gate: &Gate, state: &GateState) -> Option<GateStatus> {
+    let ((at, result), query) = (state.last.as_ref()?, gate.prometheus.as_ref());
+    let error = result.as_ref().err();
+    let text = error.map(|error| truncated(&error.to_string(), MAX_NOTE_BYTES));
+    let (inconclusive, message) = match error {
+        Some(error) if !error.is_failure() => (text, None),
+        _ => (None, text),
+    };
+    Some(GateStatus {
+        name: gate.name.clone(),
+        checked_at: Time(whole_seconds(*at)),
+        failures: state.failures.try_into().unwrap_or(i32::MAX),
+        value: match result {
+            Ok(value) | Err(GateError::OutOfBounds { value, .. }) => value.clone(),
+            Err(_) => None,
+        },
+        min: query.and_then(|query| query.min),
+        max: query.and_then(|query| query.max),
+        message,
+        inconclusive,
+    })
+}

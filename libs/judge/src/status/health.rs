@@ -1,0 +1,304 @@
+//! Computes what the status shows of pods that crash, are not ready, or fail to reload.
+
+use std::collections::BTreeSet;
+
+use quorate_crds::{Rollout, head::Head};
+
+use super::{ConditionSet, conditions::stalled};
+use crate::{
+    Reason,
+    decide::{
+        facts::{PinnedPod, RolloutInputs, words::name_list},
+        pods::{self, Baseline, Damage, Exposure, Stage, Victims},
+        verdict::fallback,
+    },
+    observed::{Pod, ReplicaReport, health::Role},
+};
+
+/// The type of the condition that exists while pods are unhealthy.
+pub(super) const CONDITION: &str = "PodsHealthy";
+
+/// How long a pod that has crashed or flapped must be ready to count as healthy, in seconds.
+const RECOVERY: i64 = 60;
+
+/// The reasons of the condition, gravest first.
+const REASONS: [Reason; 6] = [
+    Reason::PodsCrashing,
+    Reason::PodsUnready,
+    Reason::FellBack,
+    Reason::ReloadFailing,
+    Reason::RestartNeeded,
+    Reason::AlreadyUnhealthy,
+];
+
+/// How a change reaches an application.
+pub(super) const DELIVERY: &str = "give the config spec.restart or the pods a reload hook, or annotate them \
+    with quorate.io/watches-files: \"true\" if they watch their files";
+
+/// The pods that are unhealthy now.
+pub(super) struct Troubles {
+    /// A reason and a description for each pod, gravest first.
+    all: Vec<(Reason, String)>,
+    /// Whether a ready pod has started on the published revision.
+    pub has_started: bool,
+    /// The first descriptions without the errors of reload hooks, if any may have one.
+    pub without_output: Option<String>,
+}
+
+impl Troubles {
+    pub fn of(head: &Head, inputs: &RolloutInputs) -> Self {
+        let victims = Victims::of(inputs).into_iter().flat_map(Victims::down);
+        let victims: BTreeSet<_> = victims.map(|pod| &pod.uid).collect();
+        let trouble = |pod: &Pod| {
+            let report = inputs.replicas.get(&pod.uid);
+            let since = report.and_then(ReplicaReport::switched_at);
+            let exposure = Exposure {
+                pod,
+                since: match pod.health.origin {
+                    Some(_) => 0,
+                    None => since.unwrap_or(head.decided_at.as_second()),
+                },
+            };
+            if let Some(trouble) = aftermath(head, pod, inputs) {
+                return Some(trouble);
+            }
+            if let Some((_, how)) = pods::restarted::failure(exposure) {
+                return Some((Reason::PodsUnready, how));
+            }
+            match symptom(exposure) {
+                Some((reason, text)) if victims.contains(&pod.uid) => Some((
+                    reason,
+                    format!("{text} after the change that was rolled back"),
+                )),
+                Some((_, text))
+                    if exposure.baseline() == Baseline::Unhealthy && !has_recovered(exposure) =>
+                {
+                    Some((
+                        Reason::AlreadyUnhealthy,
+                        format!("{text} and was unhealthy before"),
+                    ))
+                }
+                None if !pod.health.outdated.is_empty() => {
+                    let containers = pod.health.outdated.iter().map(String::as_str);
+                    let (name, containers) = (&pod.name, name_list(containers));
+                    Some((
+                        Reason::RestartNeeded,
+                        format!("{name} ({containers}) started on older content"),
+                    ))
+                }
+                None => {
+                    let error = report?.reload.error.as_ref()?;
+                    Some((
+                        Reason::ReloadFailing,
+                        format!("{} fails to reload ({error})", pod.name),
+                    ))
+                }
+                symptom => symptom,
+            }
+        };
+        let staying = inputs.pods.iter().filter(|pod| !pod.terminating);
+        let staying = staying.chain(inputs.staying_pinned().map(|of| &of.pod));
+        let mut all: Vec<_> = (staying.filter_map(|pod| Some((trouble(pod)?, pod)))).collect();
+        all.sort_by_key(|((reason, _), _)| REASONS.iter().position(|one| one == reason));
+        let plain = all.iter().map(|((reason, text), pod)| match reason {
+            Reason::ReloadFailing => format!("{} fails to reload", pod.name),
+            _ => text.clone(),
+        });
+        let plain: Vec<_> = plain.collect();
+        let all: Vec<_> = all.into_iter().map(|(trouble, _)| trouble).collect();
+        let without_output = (all
+            .iter()
+            .any(|(reason, _)| *reason == Reason::ReloadFailing))
+        .then(|| name_list(plain.iter().map(String::as_str)));
+        let has_started = !all.is_empty()
+            && pods::readers(head, inputs).iter().any(|one| {
+                let health = &one.pod.health;
+                one.pod.ready
+                    && health.outdated.is_empty()
+                    && health.start.oldest_run >= Some(one.since)
+            });
+        Self {
+            all,
+            has_started,
+            without_output,
+        }
+    }
+
+    pub const fn count(&self) -> usize {
+        self.all.len()
+    }
+
+    /// The gravest reason, with a description of the first pods.
+    pub fn gravest(&self) -> Option<(Reason, String)> {
+        let texts = self.all.iter().map(|(_, text)| text.as_str());
+        Some((self.all.first()?.0, name_list(texts)))
+    }
+
+    /// The reason and the message of the condition, if there is one.
+    pub fn condition(&self) -> Option<(Reason, String)> {
+        let (reason, mut message) = self.gravest()?;
+        message += &match reason {
+            Reason::RestartNeeded if self.has_started => {
+                format!(": restart these pods now. For later changes, {DELIVERY}")
+            }
+            Reason::RestartNeeded => format!(
+                ", so the change is untried, and a new pod may fail on it. To have changes tried, \
+                 {DELIVERY}"
+            ),
+            Reason::FellBack => {
+                ": correct the change, or send the pods back to it with `kubectl quorate retry`"
+                    .into()
+            }
+            _ => String::new(),
+        };
+        Some((reason, message))
+    }
+}
+
+/// Describes a pod that still suffers from content on which it has failed.
+fn aftermath(head: &Head, pod: &Pod, inputs: &RolloutInputs) -> Option<(Reason, String)> {
+    let name = &pod.name;
+    if pod.health.role == Role::Unsuited {
+        return None;
+    }
+    if let Some(older) = fallback::of_pod(head, pod, inputs) {
+        let text = format!(
+            "{name} could not start on revision {}, and has revision {older}",
+            head.revision
+        );
+        return Some((Reason::FellBack, text));
+    }
+    let (reason, how) = match Victims::of(inputs)?.lasting(pod)? {
+        Damage::Unready => (Reason::PodsUnready, "is still not ready"),
+        Damage::Reload => (Reason::ReloadFailing, "has not reloaded its old files"),
+        Damage::Gate => (Reason::PodsUnready, "still fails a gate"),
+    };
+    Some((
+        reason,
+        format!("{name} {how} after the rollback, and must be replaced"),
+    ))
+}
+
+/// Says so if the pods have a change, and none is known to have read it.
+pub(super) fn untried(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<String> {
+    let is_change = head.previous_hash.is_some() && head.restored.is_none();
+    let is_gated = rollout.health_gate().is_some();
+    (is_change && is_gated && pods::of_head(rollout, head, inputs).is_untried()).then(|| {
+        format!(
+            "untried, because no pod is known to have read it; to have changes tried, {DELIVERY}"
+        )
+    })
+}
+
+/// Whether the pod has been ready for a while between the switch and its present trouble.
+fn has_recovered(pod: Exposure<'_>) -> bool {
+    let all = pod.pod.health.incidents.iter();
+    let mut ends = all.filter(|one| one.from < pod.since).map(|one| one.until);
+    let end = ends.try_fold(pod.since, |last, end| Some(last.max(end?)));
+    end.zip(pod.incidents().next())
+        .is_some_and(|(end, next)| next.from - end >= RECOVERY)
+}
+
+fn symptom(exposure: Exposure<'_>) -> Option<(Reason, String)> {
+    let Pod { name, health, .. } = exposure.pod;
+    if exposure.is_steady(RECOVERY) || Stage::of(exposure.pod) == Stage::Resting {
+        return None;
+    }
+    let last = health.incidents.last()?.from;
+    let has_stayed_ready =
+        exposure.pod.ready && health.start.ready.is_some_and(|ready| last < ready.at);
+    if has_stayed_ready && pods::has_only_crashed_early(exposure.pod) {
+        return None;
+    }
+    let recent: Vec<_> = exposure
+        .incidents()
+        .rev()
+        .take_while(|one| one.from >= last - RECOVERY)
+        .collect();
+    match (exposure.failure(&recent), health.lasting()) {
+        (Some((incident, text)), _) if incident.exit.is_some() => {
+            Some((Reason::PodsCrashing, text))
+        }
+        (_, Some(lasting)) if exposure.is_overdue(lasting) => {
+            Some((Reason::PodsUnready, format!("{name} is not ready")))
+        }
+        _ => (recent.len() > 1).then(|| {
+            (
+                Reason::PodsUnready,
+                format!("{name} keeps losing its readiness"),
+            )
+        }),
+    }
+}
+
+/// Sets `Ready` to False if the published revision is to blame, for as long as pods fail. Pods with
+/// fixed content need no blame for that. It is enough that half of them fail, or all that have the
+/// current template.
+#[must_use]
+pub fn with_health(conditions: ConditionSet, head: &Head, inputs: &RolloutInputs) -> ConditionSet {
+    let still_fail = || {
+        matches!(
+            Troubles::of(head, inputs).all.first(),
+            Some((
+                Reason::PodsCrashing | Reason::PodsUnready | Reason::FellBack,
+                _
+            ))
+        )
+    };
+    match &head.rollout_state.blamed {
+        Some(blame) if conditions.reason == Reason::Published && still_fail() => {
+            stalled(Reason::PodsFailing, blame.clone())
+        }
+        _ if conditions.ready == Some(true) => match failing_pinned(inputs) {
+            Some(how) => stalled(Reason::PodsFailing, how),
+            None => conditions,
+        },
+        _ => conditions,
+    }
+}
+
+fn failing_pinned(inputs: &RolloutInputs) -> Option<String> {
+    let symptom = |of: &PinnedPod| {
+        let exposure = Exposure {
+            pod: &of.pod,
+            since: 0,
+        };
+        symptom(exposure)
+            .filter(|_| !of.pod.ready)
+            .map(|(_, text)| text)
+    };
+    let failing: Vec<_> = inputs.staying_pinned().filter_map(symptom).collect();
+    let total = inputs.staying_pinned().count() + inputs.pods.len();
+    let current = || inputs.staying_pinned().filter(|pod| pod.is_current);
+    let is_stalled =
+        current().all(|of| !of.pod.ready) && current().any(|pod| symptom(pod).is_some());
+    (!failing.is_empty() && (failing.len() * 2 >= total || is_stalled && inputs.pods.is_empty()))
+        .then(|| name_list(failing.iter().map(String::as_str)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        decide::tests::verdicts::shop::{Doing, Shop},
+        observed::{Succession::Surge, health::FirstReady},
+    };
+
+    #[test]
+    fn a_pod_that_has_waited_for_its_proxy_is_healthy_once_it_is_ready() {
+        for (early_runs, unhealthy) in [(2, 0), (0, 1)] {
+            let shop = Shop::new(Surge, 1).with(&[("new", Doing::FailedStarts(2))]);
+            let mut inputs = shop.inputs();
+            let pod = &mut inputs.pinned[0].pod;
+            pod.ready = true;
+            pod.health.incidents[0].until = Some(shop.now);
+            pod.health.start.early_runs = early_runs;
+            pod.health.start.ready = Some(FirstReady {
+                at: shop.now,
+                seen_at: shop.now,
+                took: 1,
+            });
+            assert_eq!(Troubles::of(&shop.head, &inputs).count(), unhealthy);
+        }
+    }
+}

@@ -1,0 +1,196 @@
+//! Says what the status shows of content that comes with a new pod spec.
+
+use kube_core::ResourceExt;
+use quorate_crds::{
+    DistributedConfig, Phase, Release, ReleaseStage, RollbackCause, Strategy, head::Head,
+};
+
+use super::{ConditionSet, conditions::reconciling};
+use crate::{
+    Reason,
+    decide::{
+        facts::{RolloutInputs, rollout_of, words::name_list},
+        releases::{Restraint, may_get_new_judges, restraint, waits_for_end_of_outage},
+    },
+    observed::{Pod, health::Role},
+};
+
+/// Keeps deploy tools waiting while the outcome of a release is open.
+#[must_use]
+pub fn with_releases(
+    conditions: ConditionSet,
+    config: &DistributedConfig,
+    head: &Head,
+    inputs: &RolloutInputs,
+) -> ConditionSet {
+    let rolled_back = head
+        .rollout_state
+        .rolled_back
+        .as_ref()
+        .map(|of| of.revision);
+    let is_announced = config.status.as_ref().is_some_and(|status| {
+        status.phase == Some(Phase::RolledBack) && status.rolled_back == rolled_back
+    });
+    let keeps_other_files = || {
+        let mut pods = inputs.reporting();
+        pods.any(|(pod, report)| {
+            pod.health.role == Role::Unsuited && !report.has_files_of(head.revision)
+        })
+    };
+    let is_open = || {
+        let has_waited = rollout_of(&config.spec).strategy == Strategy::Canary;
+        !has_waited && !is_announced && may_get_new_judges(head, inputs)
+    };
+    let releases = head.rollout_state.health.releases.iter();
+    let blocked = releases.filter(|(_, release)| release.awaited_since.is_some());
+    let blocked = name_list(blocked.map(|(workload, _)| workload.as_str()));
+    match conditions.reason {
+        Reason::RolledBack if is_open() => reconciling(
+            Reason::RolloutProgressing,
+            "the old pods have rejected it, and pods of a new version would try it again"
+                .to_owned(),
+        ),
+        Reason::RolledBack if waits_for_end_of_outage(head, &rollout_of(&config.spec), inputs) => {
+            reconciling(
+                Reason::RolloutProgressing,
+                "the old pods fail too, so the trial waits until the pods are healthy".to_owned(),
+            )
+        }
+        Reason::Published | Reason::PodsFailing if !blocked.is_empty() => reconciling(
+            Reason::RolloutProgressing,
+            format!(
+                "the pods of {blocked} went down with it, and have their earlier files for about two minutes, in case a new version follows"
+            ),
+        ),
+        Reason::Published if conditions.ready == Some(true) && keeps_other_files() => {
+            ConditionSet {
+                ready: Some(false),
+                reconciling: true,
+                ..conditions
+            }
+        }
+        _ => conditions,
+    }
+}
+
+/// Whether [`with_releases`] has kept the last rollback out of these conditions. No other field of
+/// the status may show it then.
+pub(super) fn is_verdict_open(conditions: &ConditionSet, head: &Head) -> bool {
+    let state = &head.rollout_state;
+    let is_idle = state.rollout.is_none() && state.baking_since.is_none();
+    conditions.reason == Reason::RolloutProgressing && is_idle && !state.health.releases.is_empty()
+}
+
+/// The next step if the content of a release was rolled back, but its new pods are not known to
+/// start on the published files.
+pub(super) fn next_step(
+    config: &DistributedConfig,
+    head: &Head,
+    inputs: &RolloutInputs,
+) -> Option<String> {
+    let state = &head.rollout_state;
+    // A record outlasts the pods that a rollback of the workload has ended.
+    let in_stage = |stage: ReleaseStage| {
+        let releases = state.health.releases.iter().filter(|(workload, release)| {
+            let mut staying = inputs.pods.iter().filter(|pod| !pod.terminating);
+            release.stage() == Some(stage) && staying.any(|pod| is_new(pod, workload, release))
+        });
+        Some(name_list(releases.map(|(workload, _)| workload.as_str())))
+            .filter(|names| !names.is_empty())
+    };
+    let is_rolled_back = state.rolled_back.is_some();
+    let was_only_unready = (state.rolled_back.iter())
+        .any(|rollback| state.rollback_cause(rollback) == RollbackCause::Unready);
+    let mut contents = (state.health.releases.values()).filter_map(|of| of.content.as_ref());
+    let may_be_outage = was_only_unready && contents.all(|content| !content.is_retried);
+    let unproven = "have not started on the old files";
+    let (workloads, doubt) = match in_stage(ReleaseStage::Stranded) {
+        Some(workloads) if may_be_outage => (workloads, unproven),
+        Some(workloads) => (workloads, "fail on the old files too"),
+        None if is_rolled_back => (in_stage(ReleaseStage::Probing)?, unproven),
+        None => return None,
+    };
+    let way_back = tool_of(config);
+    let outage = if may_be_outage {
+        "look for an outage, after which the change returns by itself; otherwise "
+    } else {
+        ""
+    };
+    Some(format!(
+        "{outage}correct the release of {workloads}, whose new pods {doubt}, or roll back its pod \
+         spec and its files together {way_back}"
+    ))
+}
+
+/// How to roll back the published content together with the pod spec that it came with, if it did.
+pub(super) fn way_back(config: &DistributedConfig, head: &Head) -> Option<String> {
+    (head.rollout_state.comes_with_release(&head.hash)).then(|| {
+        format!(
+            "roll back the pod spec and its files together {}",
+            tool_of(config)
+        )
+    })
+}
+
+/// The end of a sentence that says how the config's deploy tool rolls a release back.
+fn tool_of(config: &DistributedConfig) -> String {
+    let annotations = config.annotations();
+    match annotations.get("meta.helm.sh/release-name") {
+        Some(release) if !config.labels().contains_key("helm.toolkit.fluxcd.io/name") => {
+            let namespace = annotations.get("meta.helm.sh/release-namespace").cloned();
+            let namespace = namespace.or_else(|| config.namespace()).unwrap_or_default();
+            format!(
+                "with `helm rollback {release:.53} -n {namespace:.63}`, which after several failed \
+                 upgrades needs the last good revision of `helm history`"
+            )
+        }
+        _ => "by reverting their commit, or by applying the previous manifests".to_owned(),
+    }
+}
+
+/// What the releases wait for, and which of their old pods keep older files. `is_withheld` says
+/// whether the sources have a change that is neither published nor on trial.
+pub(super) fn notes(
+    config: &DistributedConfig,
+    head: &Head,
+    (inputs, is_withheld): (&RolloutInputs, bool),
+) -> Vec<String> {
+    let state = &head.rollout_state;
+    let step = state.rollout.as_ref().and_then(|active| active.mode.step());
+    let obstacle = match restraint(&config.spec, step, inputs) {
+        _ if state.rollout.is_none() && !is_withheld => None,
+        Some(Restraint::Pin) => Some("the pin is removed"),
+        Some(Restraint::Suspension) => Some("`spec.suspend` is removed"),
+        _ if state.rollout.is_none() => Some("it is no longer held"),
+        Some(Restraint::Pause) => Some("the rollout has passed its pause"),
+        Some(Restraint::TargetedStep) => Some("its steps by label, zone or node are complete"),
+        None => None,
+    };
+    let mut notes = Vec::new();
+    for (workload, release) in &state.health.releases {
+        let pods = || inputs.pods.iter().filter(|pod| !pod.terminating);
+        let is_waiting = |pod: &Pod| is_new(pod, workload, release) && !pod.ready;
+        let lacks_content = release.since.is_some() && release.current.needs.is_none();
+        if let Some(obstacle) = obstacle.filter(|_| lacks_content && pods().any(is_waiting)) {
+            notes.push(format!(
+                "the release of {workload} may be waiting for this change: its new pods are not \
+                 ready, and start on the earlier files until {obstacle}"
+            ));
+        }
+        let is_held = |pod: &&Pod| {
+            let is_own = (pod.health.template.iter()).any(|of| of.workload == *workload);
+            is_own && state.holds(&pod.uid) && !is_new(pod, workload, release)
+        };
+        let held = name_list(pods().filter(is_held).map(|pod| pod.name.as_str()));
+        if !held.is_empty() {
+            notes.push(format!(
+                "the old pods of {workload} keep their earlier files until they are replaced: {held}"
+            ));
+        }
+    }
+    notes
+}
+
+fn is_new(pod: &Pod, workload: &str, release: &Release) -> bool {
+    (pod.health.template.iter()).any(|of| of.workload == workload && release.current.has(&of.hash))
+}
