@@ -10,8 +10,9 @@ use super::{RunError, gates, polling, run::Run};
 use crate::{
     Key, Operator, compat,
     decide::{
-        Action, ApplyOutcome, Decision, DecisionInput, Desired, decide, facts::RolloutInputs,
-        releases, rollout::passed, rollout_of,
+        Action, ApplyOutcome, Decision, DecisionInput, Desired, decide,
+        facts::{Preliminary, RolloutInputs},
+        releases, rollout_of,
     },
     observe::{ReadError, logs, pods},
     store::{Assessment, HeadSnapshot, Store},
@@ -27,26 +28,22 @@ pub(super) async fn decide_run(
     config: &DistributedConfig,
     snapshot: &mut HeadSnapshot,
     desired: &Result<Desired, Problems>,
+    mut preliminary: Option<Preliminary>,
 ) -> Result<(Decision, RolloutInputs), RunError> {
     let (client, store, key) = (&operator.client, &operator.store, Key::of(config));
-    // An unknown pod that reported may count.
-    let has_news = store.pods_age(&key).is_none() && !store.replicas(&key).is_empty();
-    let is_judging = snapshot.is_active() || snapshot.head().is_some_and(releases::is_probing);
-    // Those of a protected workload were listed with it.
-    if (is_judging || has_news) && config.spec.workload.is_none() {
-        pods::refresh_pods(client, store, config, polling::while_active(store, config))
-            .await
-            .map_err(ReadError::Head)?;
-    }
-    let recognized = compat::rollouts::with_inputs(client, config, snapshot, desired).await;
-    if let Some(state) = recognized.map_err(ReadError::Head)? {
-        let inputs = pods::rollout_inputs(store, config, snapshot);
-        return Ok((Action::UpdateRollout(Box::new(state)).into(), inputs));
+    if preliminary.is_none() {
+        refresh_pods(operator, config, snapshot).await?;
+        let recognized = compat::rollouts::with_inputs(client, config, snapshot, desired).await;
+        let recognized = recognized.map_err(ReadError::Head)?;
+        preliminary = recognized.map(|state| Preliminary::OutdatedRecords(Box::new(state)));
     }
     let mut relisted = false;
     loop {
         let inputs = RolloutInputs {
             relisted,
+            preliminary: preliminary.clone(),
+            has_awaited_trial: (snapshot.head())
+                .is_some_and(|head| polling::has_awaited_trial(store, config, head)),
             ..pods::rollout_inputs(store, config, snapshot)
         };
         let context = DecisionInput {
@@ -58,20 +55,7 @@ pub(super) async fn decide_run(
             desired,
             inputs: &inputs,
         };
-        let mut decision = decide(&context);
-        // Any write of the head ends a trial that has passed, but only a waiting config is worth
-        // one.
-        if let Some(head) = snapshot.head()
-            && matches!(decision.action, Action::NoOp(_) | Action::Block(_))
-            && polling::has_awaited_trial(store, config, head)
-            && passed::passes(&config.spec, head, &inputs)
-        {
-            decision.action = if relisted {
-                Action::UpdateRollout(Box::new(head.rollout_state.clone()))
-            } else {
-                Action::Relist
-            };
-        }
+        let decision = decide(&context);
         if let Some(progress) = &decision.progress
             && let Some(mut step_state) = pods::last_step(store, config, snapshot)
         {
@@ -82,7 +66,7 @@ pub(super) async fn decide_run(
                 gates::start(operator, config, (snapshot, &inputs), due);
             }
         }
-        if matches!(decision.action, Action::Relist) && !relisted {
+        if matches!(decision.action, Action::Relist) && !relisted && preliminary.is_none() {
             // Boxed because the future is large, and each run holds it.
             Box::pin(strong_reads(operator, config, snapshot)).await?;
             relisted = true;
@@ -90,6 +74,22 @@ pub(super) async fn decide_run(
         }
         return Ok((decision, inputs));
     }
+}
+
+/// Lists the pods again if the decision depends on their health, or an unknown pod has reported.
+async fn refresh_pods(
+    operator: &Operator,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+) -> Result<(), ReadError> {
+    let (client, store, key) = (&operator.client, &operator.store, Key::of(config));
+    let has_news = store.pods_age(&key).is_none() && !store.replicas(&key).is_empty();
+    let is_judging = snapshot.is_active() || snapshot.head().is_some_and(releases::is_probing);
+    // The pods of a protected workload were listed with it.
+    if (is_judging || has_news) && config.spec.workload.is_none() {
+        pods::refresh_pods(client, store, config, polling::while_active(store, config)).await?;
+    }
+    Ok(())
 }
 
 /// Reads pods, ConfigReplicas and the log by quorum, and caches the assessment of the published

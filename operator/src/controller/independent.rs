@@ -2,7 +2,7 @@
 //!
 //! 1. Compares the sources with the stored inputs of the published content.
 //! 2. If all changes can go to the pods, stores their inputs.
-//! 3. Otherwise renders each choice of [`decide::independent`], and checks it like any change. The
+//! 3. Otherwise renders each choice of [`crate::decide::independent`], and checks it like any change. The
 //!    first that passes is desired.
 //! 4. If none does, the content of the last rollback is desired, so that it can return.
 //!
@@ -30,8 +30,8 @@ use crate::{
     Operator,
     apply::ApplyError,
     decide::{
-        self, Action, Desired, RestoreReason,
-        facts::{Extent, Times},
+        Desired,
+        facts::{Extent, Preliminary, Times},
         independent::{Choice, Comparison, carry_over},
         releases,
         verdict::offers,
@@ -47,8 +47,8 @@ const RETRY: Duration = Duration::from_secs(1);
 
 /// What a run does in the place of what the sources ask for.
 pub(super) enum Detour {
-    /// It takes this step first.
-    Step(Action),
+    /// It has this settled first.
+    First(Preliminary),
     /// It decides with this content.
     Content(Result<Desired, Problems>),
 }
@@ -124,7 +124,7 @@ impl Independent<'_> {
             now: jiff::Timestamp::now(),
         };
         if let Some(upkeep) = self.remember(&comparison).await? {
-            return Ok(Some(Detour::Step(upkeep)));
+            return Ok(Some(Detour::First(upkeep)));
         }
         let is_rejected = comparison.rejection(&comparison.written.all()).is_some();
         let is_published = self.is_written(head);
@@ -223,7 +223,7 @@ impl Independent<'_> {
     }
 
     /// Records in the head which parts the last rollback or pin has taken back.
-    async fn remember(&self, comparison: &Comparison<'_>) -> Result<Option<Action>, RunError> {
+    async fn remember(&self, comparison: &Comparison<'_>) -> Result<Option<Preliminary>, RunError> {
         let state = &comparison.head.rollout_state;
         let rollback = state.rolled_back.as_ref();
         let is_written = (rollback.zip(self.written.as_ref().ok()))
@@ -251,7 +251,7 @@ impl Independent<'_> {
             replaced.as_ref().map(|known| &known.parts),
             RolloutControl::from_annotations(self.config.annotations()).retry,
         );
-        Ok((next != *state).then(|| Action::UpdateRollout(Box::new(next))))
+        Ok((next != *state).then(|| Preliminary::OutdatedRecords(Box::new(next))))
     }
 
     async fn proposed(&self) -> Result<Option<Arc<KnownInputs>>, RunError> {
@@ -273,8 +273,7 @@ impl Independent<'_> {
             proposed.parts.edit == comparison.published.edit
                 && !proposed.parts.all().is_subset(&known)
         });
-        let active = self.snapshot.active_rollout().filter(|_| is_stray);
-        Ok(active.map(|active| Detour::Step(decide::supersede(comparison.head, active))))
+        Ok(is_stray.then_some(Detour::First(Preliminary::UnwantedCandidate)))
     }
 
     /// The first choice that passes the checks of a change.
@@ -313,15 +312,12 @@ impl Independent<'_> {
             }
             self.report().set(&choice, &ValueState::OnItsWay);
             if content.hash == head.hash {
-                // No file shows these changes, so storing them was all. The next run knows that.
-                return Ok(Some(Detour::Step(Action::Relist)));
+                return Ok(Some(Detour::First(Preliminary::InputsStored)));
             }
             let spec = &self.config.spec;
-            if let Some(pin) = spec.pin.as_ref().filter(|_| head.is_pinned(spec)) {
+            if head.is_pinned(spec) {
                 if head.applied_pin(spec).is_none() {
-                    // With a revision of its own, `undo` can pin this content in the value's place.
-                    let (revision, reason) = (pin.revision, RestoreReason::Pinned);
-                    return Ok(Some(Detour::Step(Action::Restore { revision, reason })));
+                    return Ok(Some(Detour::First(Preliminary::PinLacksRevision)));
                 }
                 let replaced = self.known(head.previous_hash.as_ref()).await?;
                 if replaced.is_some_and(|replaced| choice.is_subset(&replaced.parts.all())) {
@@ -344,11 +340,9 @@ impl Independent<'_> {
         if let Some(offer) = Box::pin(self.offer(comparison, standing)).await? {
             return Ok(Some(offer));
         }
-        if let Some(active) = &head.rollout_state.rollout {
-            return Ok(self
-                .written
-                .is_ok()
-                .then(|| Detour::Step(decide::supersede(head, active))));
+        if head.rollout_state.rollout.is_some() {
+            let unwanted = Detour::First(Preliminary::UnwantedCandidate);
+            return Ok(self.written.is_ok().then_some(unwanted));
         }
         let content = if comparison.with(&standing.parts) == comparison.written.all() {
             self.written.clone().map(partial)
@@ -370,7 +364,7 @@ impl Independent<'_> {
         Ok(Some(if is_recorded {
             Detour::Content(Ok(content))
         } else {
-            Detour::Step(Action::UpdateRollout(Box::new(carry_over(
+            Detour::First(Preliminary::OutdatedRecords(Box::new(carry_over(
                 head,
                 &standing.rollback,
                 &content.hash,

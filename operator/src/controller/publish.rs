@@ -23,7 +23,7 @@ use super::{
 use crate::{
     Key, Operator, agreement,
     apply::{Applier, archive_published, emit_events},
-    decide::{Action, ApplyOutcome, Desired, RestoreReason},
+    decide::{Action, ApplyOutcome, Desired, RestoreReason, facts::Preliminary},
     observe::{self, ReadError, View},
     protection, revisions, status,
     store::{HeadSnapshot, ObservedCandidate, ObservedHead, SourceSnapshot, key_of},
@@ -117,7 +117,7 @@ pub(super) async fn publish(
     let mut detour = findings
         .upkeep
         .take()
-        .map(|state| Detour::Step(Action::UpdateRollout(Box::new(state))));
+        .map(|state| Detour::First(Preliminary::OutdatedRecords(Box::new(state))));
     let is_independent = config.spec.has_independent_source();
     if let Some(sources) = for_account.as_ref().filter(|_| is_independent) {
         attempt.step("reading and storing the inputs of independent sources");
@@ -138,13 +138,12 @@ pub(super) async fn publish(
         Some(Detour::Content(content)) => content,
         _ => &desired,
     };
-    let (decision, inputs) = match &detour {
-        Some(Detour::Step(action)) => (
-            action.clone().into(),
-            observe::pods::rollout_inputs(store, config, &snapshot),
-        ),
-        _ => decide_run(operator, config, &mut snapshot, chosen).await?,
+    let preliminary = match &detour {
+        Some(Detour::First(preliminary)) => Some(preliminary.clone()),
+        _ => None,
     };
+    let (decision, inputs) =
+        decide_run(operator, config, &mut snapshot, chosen, preliminary).await?;
     let publishes = matches!(
         decision.action,
         Action::Publish(_) | Action::Restore { .. } | Action::PublishCandidate

@@ -191,41 +191,22 @@ async fn finish(
     let next_volume_refresh = refresh_volumes(operator, config, &run.snapshot)
         .await
         .map_err(RunError::Report)?;
-    let mut conditions = status::conditions(
-        &run.outcome,
-        &run.snapshot,
-        run.progress.as_ref(),
-        run.problems.as_ref(),
-    );
-    if let Some((independence, written)) =
-        run.findings.independence.as_ref().zip(run.written.as_ref())
-        && config.spec.pin.is_none()
-    {
-        conditions = independence.conditions(conditions, written.content.as_ref().err());
-    }
-    let (rollout, mut next_verdict) = (rollout_of(&config.spec), None);
     let inputs = pods::rollout_inputs(store, config, &run.snapshot);
-    let waiting = store.pods_without_files(&key);
-    conditions = status::with_waiting_pods(conditions, waiting, &inputs.without_access);
-    let is_gated = rollout.health_gate().is_some();
-    if let Some(head) = run.snapshot.head()
-        && (is_gated || head.rollout_state.blamed.is_some() || store.has_pinned_pods(&key))
-    {
-        conditions = status::with_health(conditions, head, &inputs);
-        let restarts = store.delivery(config).restarts;
-        conditions = status::with_leftovers(conditions, &restarts, head, &inputs);
-        if config.spec.workload.is_some() {
-            conditions = status::with_holds(conditions, &run.findings.lacking);
-            conditions = status::with_restart(conditions, restarts.first(), head, &inputs);
-            conditions = status::with_differing_secrets(conditions, &run.findings);
-        }
+    let conditions = status::RunState {
+        config,
+        outcome: &run.outcome,
+        snapshot: &run.snapshot,
+        progress: run.progress.as_ref(),
+        problems: run.problems.as_ref(),
+        findings: &run.findings,
+        written: run.written.as_deref(),
+        inputs: &inputs,
+        pods_without_files: store.pods_without_files(&key),
+        has_pinned_pods: store.has_pinned_pods(&key),
+        delivery: &store.delivery(config),
     }
-    if let Some(head) = run.snapshot.head() {
-        conditions = status::with_releases(conditions, config, head, &inputs);
-    }
-    let (delivery, published) = (store.delivery(config), run.snapshot.published());
-    conditions = status::with_rejected_outputs(conditions, config, &delivery, published);
-    conditions = status::with_start_command(conditions, config, &run.snapshot);
+    .conditions();
+    let mut next_verdict = None;
     let told = Box::pin(account::tell(operator, config, run, &conditions, &inputs)).await;
     if let Some(head) = run
         .snapshot

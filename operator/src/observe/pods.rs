@@ -35,8 +35,7 @@ use crate::{
     decide::{
         delivery::pin,
         facts::{ProtectedFacts, RestartOutcome, RolloutInputs, Times, Verdict, rollout_of},
-        pods::{standbys, usual_exits},
-        releases::roles,
+        interpret,
         verdict::good,
     },
     store::{
@@ -173,6 +172,8 @@ pub fn rollout_inputs(
         gates: step_state.gates,
         baking_since: step_state.baking_since,
         control: RolloutControl::from_annotations(config.annotations()),
+        preliminary: None,
+        has_awaited_trial: false,
         was_pinned: config.status.as_ref().is_some_and(|status| {
             status.phase == Some(Phase::Pinned)
                 && status.observed_generation == config.metadata.generation
@@ -184,11 +185,7 @@ pub fn rollout_inputs(
         relisted: false,
         published_is_assessed: false,
     };
-    if let Some(head) = snapshot.head() {
-        usual_exits::excuse(&mut inputs, &rollout_of(&config.spec), head);
-        roles::assign(&mut inputs.pods, head);
-    }
-    standbys::set_aside(&mut inputs, health.and_then(|health| health.standbys));
+    interpret(&mut inputs, &config.spec, snapshot.head());
     let published_is_assessed = match snapshot.assessment() {
         Some(Assessment::Good) => {
             !store.pods_are_outdated(&key) && is_good(config, snapshot, &inputs)

@@ -3,9 +3,9 @@
 //! [`decide`] chooses what is published, in these steps. The first step that has an action ends the
 //! decision.
 //!
-//! 1. The pod specs of the workloads are recorded, and the content that came with a new pod spec
-//!    ([`releases`]). A foreign Secret in place of the published Secret, or `spec.suspend`, blocks
-//!    everything else.
+//! 1. Records that lag behind the sources are brought up to date. So are those of the workloads' pod
+//!    specs, and of the content that came with a new pod spec ([`releases`]). A foreign Secret in
+//!    place of the published Secret, or `spec.suspend`, blocks everything else.
 //! 2. A protected workload's release begins or ends its trial, and what pods have shown of the
 //!    published content is recorded for later rollbacks.
 //! 3. A pin or invalid rules end an active rollout.
@@ -21,8 +21,6 @@
 //!
 //! The decision runs after every change and every restart, and depends on its arguments alone.
 //! docs/design/architecture.md lists the modules below, whose imports run one way.
-//!
-//! Does not call the API server.
 
 pub mod delivery;
 pub mod facts;
@@ -30,6 +28,7 @@ pub mod independent;
 mod next_head;
 pub mod plan;
 pub mod pods;
+mod preliminary;
 pub mod releases;
 pub mod rollout;
 
@@ -44,8 +43,8 @@ use quorate_crds::{
 use quorate_resolve::{ProblemKind, Problems};
 
 use self::{
-    facts::{Extent, Verdict},
-    rollout::{RolloutOutcome, bake, records::Confirmation},
+    facts::{Extent, RolloutInputs, Verdict},
+    rollout::{RolloutOutcome, bake, passed, records::Confirmation},
     verdict::{
         Case, archive, comparisons, fallback, gates_after_rollback, good, offers,
         rejected::{self, Rollback},
@@ -62,15 +61,42 @@ pub use next_head::{NextHead, prunable_revisions};
 pub use urgency::is_urgent;
 pub use verdict::good::good_revisions;
 
-/// Decides on the next action.
+/// Applies what the published Secret records to the pods as they were listed: their usual exits,
+/// their roles in a release, and their standbys. Decisions and the status both need the result.
+pub fn interpret(inputs: &mut RolloutInputs, spec: &DistributedConfigSpec, head: Option<&Head>) {
+    if let Some(head) = head {
+        pods::usual_exits::excuse(inputs, &rollout_of(spec), head);
+        releases::roles::assign(&mut inputs.pods, head);
+    }
+    let standbys = head.and_then(|head| head.rollout_state.health.standbys);
+    pods::standbys::set_aside(inputs, standbys);
+}
+
+/// Decides on the next action. Every action on the published Secret comes from here.
 #[must_use]
 pub fn decide(context: &DecisionInput<'_>) -> Decision {
-    if let ObservedHead::Owned(published) = context.observed
-        && let Some(action) = releases::advance(context, &published.head)
-    {
+    let ObservedHead::Owned(PublishedHead { head, .. }) = context.observed else {
+        return decide_content(context);
+    };
+    if let Some(action) = preliminary::action(context, head) {
         return action.into();
     }
-    decide_content(context)
+    if let Some(action) = releases::advance(context, head) {
+        return action.into();
+    }
+    let mut decision = decide_content(context);
+    // Any write of the published Secret ends a trial that has passed, but only a config that waits
+    // for that trial is worth a write.
+    let writes_nothing = matches!(decision.action, Action::NoOp(_) | Action::Block(_));
+    let inputs = context.inputs;
+    if writes_nothing && inputs.has_awaited_trial && passed::passes(context.spec, head, inputs) {
+        decision.action = if inputs.relisted {
+            Action::UpdateRollout(Box::new(head.rollout_state.clone()))
+        } else {
+            Action::Relist
+        };
+    }
+    decision
 }
 
 fn decide_content(context: &DecisionInput<'_>) -> Decision {

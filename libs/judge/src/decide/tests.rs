@@ -115,6 +115,8 @@ fn inputs() -> RolloutInputs {
         times: Times::default(),
         relisted: true,
         published_is_assessed: false,
+        preliminary: None,
+        has_awaited_trial: false,
         was_pinned: false,
     }
 }

@@ -1,6 +1,4 @@
 //! Computes what users see of a run: the status of the config, and events.
-//!
-//! Does not call the API server.
 
 pub mod account;
 mod compat;
@@ -19,6 +17,7 @@ mod protection;
 mod releases;
 mod restart_limits;
 mod rollbacks;
+mod run;
 mod sources;
 mod unstarted;
 mod waiting;
@@ -60,6 +59,7 @@ pub use protection::{
 };
 pub use releases::with_releases;
 pub use restart_limits::restart_limits;
+pub use run::RunState;
 pub use sources::{
     LackingSource, lacking_sources, outdating_sources, short_deadline, trial_warnings,
     with_differing_secrets, with_holds, workload_warnings,

@@ -354,6 +354,8 @@ impl Fleet {
             now: self.now,
             relisted: true,
             published_is_assessed: false,
+            preliminary: None,
+            has_awaited_trial: false,
             was_pinned: false,
             pods,
         }

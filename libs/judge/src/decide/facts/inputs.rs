@@ -7,7 +7,8 @@ use std::{
 
 use jiff::Timestamp;
 use quorate_crds::{
-    PodSet, RestartState, RestartStatus, Rollout, RolloutControl, WorkloadRef, head::Head, pod_id,
+    PodSet, RestartState, RestartStatus, Rollout, RolloutControl, RolloutState, WorkloadRef,
+    head::Head, pod_id,
 };
 
 use super::{Timeline, Times, Verdict, proofs};
@@ -146,6 +147,21 @@ pub struct ProtectedFacts {
     pub peer_has_secret_since: Option<i64>,
 }
 
+/// What the search for the desired content has found, and what must be settled before any judging.
+#[derive(Clone, Debug)]
+pub enum Preliminary {
+    /// The records of the published Secret lag behind the sources, or behind this version of the
+    /// operator. This state is up to date.
+    OutdatedRecords(Box<RolloutState>),
+    /// The candidate has independent values that the sources no longer have, or that are rejected.
+    UnwantedCandidate,
+    /// A change of the inputs shows in no file, and is stored. The next run will know that.
+    InputsStored,
+    /// An independent value is about to pass a pin whose content has no revision of its own yet.
+    /// With such a revision, `undo` can pin that content in the value's place.
+    PinLacksRevision,
+}
+
 /// Everything that a rollout decision depends on, except the spec and the stored objects.
 #[derive(Clone, Debug)]
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
@@ -211,6 +227,10 @@ pub struct RolloutInputs {
     /// Whether an earlier consistent read has shown if the published revision is good to roll back
     /// to, and the watches have reported no change since.
     pub published_is_assessed: bool,
+    /// What must be settled before any judging.
+    pub preliminary: Option<Preliminary>,
+    /// Whether another config waits for the open trial of the published revision.
+    pub has_awaited_trial: bool,
 }
 
 impl RolloutInputs {
