@@ -309,7 +309,7 @@ pub struct PodGroup {
     JsonSchema, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize,
 )]
 pub enum PodVersion {
-    /// It has.
+    /// It has, or it is a pod of the release that came with the change.
     New,
     /// It has not.
     Old,
@@ -387,6 +387,11 @@ pub struct ChangedSource {
     /// The layer that reads it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub layer: Option<String>,
+    /// For a shared config, the objects behind it that have the changed values, as kubectl takes
+    /// them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub origins: Vec<String>,
     /// The keys that were added, changed or removed, at most eight.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
@@ -395,7 +400,9 @@ pub struct ChangedSource {
 
 impl fmt::Display for ChangedSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { name, layer, keys } = self;
+        let Self {
+            name, layer, keys, ..
+        } = self;
         match (layer, keys.as_slice()) {
             (None, []) => f.write_str(name),
             (None, keys) => write!(f, "{name} ({})", first_three(keys)),

@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    DistributedConfigSpec, Releases, RolledBack, RolloutState, StartUp, UnchangedSecrets, compat,
-    head::Head, pod_id,
+    DistributedConfigSpec, Releases, Returned, RolledBack, RolloutState, StartUp, UnchangedSecrets,
+    compat, head::Head, pod_id,
 };
 
 /// How long a canary pod keeps a candidate after the operator has confirmed it, in seconds.
@@ -23,6 +23,9 @@ pub struct HealthState {
     /// The contents that were rolled back lately, newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rejected: Vec<RejectedContent>,
+    /// The last return of a rejected change, until it is rejected again or another change follows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub returned: Option<Returned>,
     /// The pods that were unhealthy when the last step began, or the revision was published.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unhealthy: Option<PodSet>,
@@ -347,6 +350,8 @@ pub enum Doubt {
     RecoveredWithIt,
     /// The change is an edit, and the pods may have failed for an early or a revoked password.
     DuringRotation,
+    /// The only pod went on failing with its old files. No other pod can show an outage.
+    FailedOnOldFiles,
     /// Another version of the operator has recorded a doubt that this one cannot tell.
     #[serde(other)]
     Unknown,

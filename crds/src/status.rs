@@ -82,6 +82,11 @@ pub struct DistributedConfigStatus {
     #[serde(alias = "refused")]
     pub rolled_back: Option<i64>,
 
+    /// Why a change that was rolled back has been tried again. It stays until that change is rolled
+    /// back again, or another change follows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub returned: Option<Box<crate::ReturnStatus>>,
+
     /// The change that waits for `kubectl quorate allow`: the hashes of the published and of the
     /// new files, with two dots between them.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -3,7 +3,7 @@
 
 use quorate_crds::{RolloutState, head::Head};
 
-use crate::store::TemplateId;
+use crate::{decide::rejected_changes::RejectedChanges, store::TemplateId};
 
 /// Returns the rollout state with the present digests of these templates, if it has older ones.
 pub fn with_places<'a>(
@@ -12,15 +12,12 @@ pub fn with_places<'a>(
 ) -> Option<RolloutState> {
     let mut state = head.rollout_state.clone();
     for template in templates {
-        let proven = state.proven.iter_mut().map(|proof| &mut proof.code);
-        let rejected =
-            (state.health.rejected.iter_mut()).filter_map(|rejected| rejected.code.as_mut());
-        for code in proven
-            .chain(rejected)
-            .filter(|code| **code == template.spec)
-        {
-            code.clone_from(&template.code);
+        for proof in &mut state.proven {
+            if proof.code == template.spec {
+                proof.code.clone_from(&template.code);
+            }
         }
+        RejectedChanges::of(&mut state).carry_over_code(&template.spec, &template.code);
     }
     (state != head.rollout_state).then_some(state)
 }

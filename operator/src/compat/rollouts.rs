@@ -10,7 +10,7 @@ use quorate_resolve::{Problems, has_same_values};
 
 use crate::{
     api::{ApiError, found},
-    decide::Desired,
+    decide::{Desired, rejected_changes::RejectedChanges},
     revisions,
     store::HeadSnapshot,
 };
@@ -34,7 +34,7 @@ pub async fn with_inputs(
         return Ok(None);
     }
     let mut state = head.rollout_state.clone();
-    let inputs = match (&mut state.rollout, &mut state.rolled_back) {
+    match (&mut state.rollout, &head.rollout_state.rolled_back) {
         (Some(active), _) if active.inputs.is_none() => {
             // Boxed because the future is large, and each run holds it.
             let secret = found(Box::pin(revisions::candidate::read(client, config)).await)?;
@@ -43,18 +43,18 @@ pub async fn with_inputs(
                 candidate.hash == active.proposal.hash
                     && has_same_values(&config.spec.files, &candidate.bundle, &desired.bundle)
             });
-            is_same.then_some(&mut active.inputs)
+            if is_same {
+                active.inputs.clone_from(&desired.inputs);
+            }
         }
-        (None, Some(rolled_back)) if is_stalled_by(config, rolled_back) => {
-            Some(&mut rolled_back.inputs)
+        (None, Some(rolled_back))
+            if rolled_back.inputs.is_none() && is_stalled_by(config, rolled_back) =>
+        {
+            RejectedChanges::of(&mut state).carry_over_inputs(desired.inputs.as_ref());
         }
-        _ => None,
-    };
-    let Some(inputs) = inputs.filter(|inputs| inputs.is_none()) else {
-        return Ok(None);
-    };
-    inputs.clone_from(&desired.inputs);
-    Ok(Some(state))
+        _ => {}
+    }
+    Ok((state != head.rollout_state).then_some(state))
 }
 
 /// Whether the last status says that this spec has the rejected content. The files of a rejected

@@ -218,7 +218,8 @@ impl Holder<'_> {
                 .get(source)
                 .is_some_and(|hold| *hold != Hold::Rejected)
         };
-        let upkeep = rejected::upkeep(head, records, &comparison.without(is_waiting).hash());
+        let rejected_hash = comparison.without(is_waiting).hash();
+        let upkeep = rejected::upkeep(head, records, &rejected_hash, self.inputs.now);
         Ok(Held {
             upkeep: upkeep.filter(|_| comparison.content.problems.is_empty()),
             holds,

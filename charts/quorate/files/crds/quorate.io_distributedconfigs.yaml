@@ -1643,6 +1643,16 @@ spec:
                               description: Its kind and name, such as configmap/web.
                               maxLength: 32768
                               type: string
+                            origins:
+                              description: |-
+                                For a shared config, the objects behind it that have the changed values, as kubectl takes
+                                them.
+                              items:
+                                maxLength: 32768
+                                type: string
+                              maxItems: 256
+                              type: array
+                              x-kubernetes-list-type: atomic
                           required:
                           - name
                           type: object
@@ -1845,6 +1855,16 @@ spec:
                                 description: Its kind and name, such as configmap/web.
                                 maxLength: 32768
                                 type: string
+                              origins:
+                                description: |-
+                                  For a shared config, the objects behind it that have the changed values, as kubectl takes
+                                  them.
+                                items:
+                                  maxLength: 32768
+                                  type: string
+                                maxItems: 256
+                                type: array
+                                x-kubernetes-list-type: atomic
                             required:
                             - name
                             type: object
@@ -2772,6 +2792,34 @@ spec:
                 maxItems: 256
                 type: array
                 x-kubernetes-list-type: atomic
+              returned:
+                description: |-
+                  Why a change that was rolled back has been tried again. It stays until that change is rolled
+                  back again, or another change follows.
+                properties:
+                  message:
+                    description: The same for people.
+                    maxLength: 32768
+                    type: string
+                  reason:
+                    description: What has brought it back, as one word such as OutageOver.
+                    maxLength: 32768
+                    type: string
+                  revision:
+                    description: The revision in which the change was rolled back.
+                    format: int64
+                    type: integer
+                  time:
+                    description: The time of the return.
+                    format: date-time
+                    pattern: ^[0-8][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
+                required:
+                - message
+                - reason
+                - revision
+                - time
+                type: object
               revision:
                 description: |-
                   The published revision. Numbers only increase: a rollback publishes old content under a new

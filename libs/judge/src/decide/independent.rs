@@ -18,14 +18,15 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use quorate_crds::{
-    AppliedPin, ContentStanding, DistributedConfigSpec, Doubt, RejectedContent, RejectedParts,
+    AppliedPin, DistributedConfigSpec, Doubt, RejectedContent, RejectedParts, ReturnReason,
     RollbackCause, RolledBack, RolloutState, head::Head,
 };
 use quorate_resolve::inputs::Parts;
 
 use super::{
     facts::{Action, Extent, RestoreReason, RolloutInputs, Times},
-    verdict::{archive::archived_as, offers, rejected},
+    rejected_changes::{Comeback, RejectedChanges, of_revision},
+    verdict::archive::archived_as,
 };
 use crate::observed::Log;
 
@@ -86,16 +87,15 @@ impl Comparison<'_> {
             self.record_rollback(&mut state, rollback, content);
         }
         self.release_edit(&mut state);
-        let all = &mut state.health.rejected_parts;
         let mut room = 0..if published == written {
             0
         } else {
             MAX_OUTDATED
         };
-        all.retain(|rejected| {
-            Some(rejected.rollback.revision) != retry
-                && !rejected.parts.is_subset(&published)
-                && (rejected.parts.is_subset(&written) || room.next().is_some())
+        RejectedChanges::of(&mut state).forget_parts(|rejected| {
+            Some(rejected.rollback.revision) == retry
+                || rejected.parts.is_subset(&published)
+                || (!rejected.parts.is_subset(&written) && room.next().is_none())
         });
         state.health.pin.take_if(|_| !self.is_pinned);
         if let Some(pin) = &mut state.health.pin {
@@ -141,10 +141,12 @@ impl Comparison<'_> {
             .new_values()
             .any(|value| !had_new_values || is_open(value));
         if state.rollout.is_none() && !waits {
-            (state.health.rejected_parts).retain(|known| known.rollback.revision != edit.revision);
-            rejected::amend(state, &edit.hash, |content| {
-                (content.standing, content.retries) = (ContentStanding::Retried, 1);
-            });
+            let comeback = Comeback {
+                reason: ReturnReason::RotationOver,
+                code: None,
+                at: self.now,
+            };
+            RejectedChanges::of(state).bring_back(&edit, comeback);
         }
     }
 
@@ -170,7 +172,7 @@ impl Comparison<'_> {
             return;
         }
         if content.edit == self.published.edit {
-            offers::schedule(state, rollback, self.times);
+            RejectedChanges::of(state).plan_offer(rollback, self.times);
             let edit = state
                 .health
                 .rejected_parts
@@ -188,16 +190,11 @@ impl Comparison<'_> {
             reason,
             ..rollback.clone()
         };
-        let all = &mut state.health.rejected_parts;
-        all.retain(|known| known.parts != parts);
-        all.insert(
-            0,
-            RejectedParts {
-                parts,
-                beside,
-                rollback,
-            },
-        );
+        RejectedChanges::of(state).reject_parts(RejectedParts {
+            parts,
+            beside,
+            rollback,
+        });
     }
 
     /// The rollback that keeps content with these parts from the pods.
@@ -269,7 +266,7 @@ impl Comparison<'_> {
         parts.retain(|part| !self.is_pinned || *part != self.written.edit && !self.is_undone(part));
         let state = &self.head.rollout_state;
         let is_offered = |known: &&RejectedParts| {
-            let content = rejected::of_revision(state, known.rollback.revision);
+            let content = of_revision(state, known.rollback.revision);
             let is_due = content.is_some_and(|content| {
                 let is_time = content.retry_at.is_some_and(|at| at <= self.now);
                 content.offered_since.is_some() && (is_time || content.standing.has_returned())
@@ -286,29 +283,13 @@ impl Comparison<'_> {
 #[must_use]
 pub fn carry_over(head: &Head, rollback: &RolledBack, hash: &str) -> RolloutState {
     let mut state = head.rollout_state.clone();
-    state.rolled_back = Some(rollback.clone());
-    rejected::carry_over(&mut state, rollback.revision, hash);
-    // The pods go on to newer values, so their health no longer shows whether the rollback was
-    // right. The blame therefore becomes final.
-    for content in &mut state.health.rejected {
-        if content.rollback.revision == rollback.revision
-            && content.standing == ContentStanding::Blamed
-        {
-            (content.standing, content.alternative) = (ContentStanding::Final, None);
-        }
-    }
+    RejectedChanges::of(&mut state).carry_over_values(rollback, hash);
     state
 }
 
-/// Notes that a value may be to blame for the rollback of this edit, unless the edit was aborted or
-/// has had its second try.
+/// Notes that a value may be to blame for the rollback of this edit.
 fn doubt_edit(state: &mut RolloutState, revision: i64) {
-    for content in &mut state.health.rejected {
-        let is_first_try = content.retries == 0 && content.cause != Some(RollbackCause::Aborted);
-        if content.rollback.revision == revision && is_first_try {
-            content.doubt = Some(Doubt::DuringRotation);
-        }
-    }
+    RejectedChanges::of(state).doubt(revision, Doubt::DuringRotation, ReturnReason::RotationOver);
 }
 
 /// Updates the records of pins and parts in `head`, which an action has made of `before`.
@@ -346,7 +327,7 @@ pub(super) fn record(
             health.pin = spec.has_independent_source().then(|| Box::new(pin));
         }
         (Action::Publish(desired), _) if desired.extent == Extent::Whole => {
-            health.rejected_parts.clear();
+            RejectedChanges::of(&mut head.rollout_state).forget_parts(|_| true);
         }
         // New values may be published before the pods have recovered from a rollback. The affected
         // pods stay on record, so that they are still replaced and their failures count.

@@ -29,6 +29,7 @@ mod next_head;
 pub mod plan;
 pub mod pods;
 mod preliminary;
+pub mod rejected_changes;
 pub mod releases;
 pub mod rollout;
 
@@ -37,18 +38,19 @@ mod urgency;
 pub mod verdict;
 
 use quorate_crds::{
-    ActiveRollout, AppliedPin, ContentRef, ContentStanding, DistributedConfigSpec, HeadMetadata,
-    OnChange, RollbackCause, RolledBack, RolloutState, Strategy, head::Head,
+    ActiveRollout, AppliedPin, ContentRef, DistributedConfigSpec, HeadMetadata, OnChange,
+    ReturnReason, RollbackCause, RolledBack, RolloutState, Strategy, head::Head,
 };
 use quorate_resolve::{ProblemKind, Problems};
 
 use self::{
     facts::{Extent, RolloutInputs, Verdict},
+    rejected_changes::{Comeback, RejectedChanges},
     rollout::{RolloutOutcome, bake, passed, records::Confirmation},
     verdict::{
         Case, archive, comparisons, fallback, gates_after_rollback, good, offers,
         rejected::{self, Rollback},
-        returns::{self, Return},
+        returns,
     },
 };
 use crate::observed::{Log, LogEntry, ObservedCandidate, ObservedHead, PublishedHead};
@@ -457,31 +459,29 @@ fn decide_rejected_content(case: &Case<'_>, desired: &Desired, rolled_back: &Rol
         return case.act_on(verdict);
     }
     let due = returns::due(case, rolled_back);
-    if due == Some(Return::Offer) {
-        return Action::UpdateRollout(Box::new(offers::begin(head, &rolled_back.hash)));
+    if due == Some(ReturnReason::OldContentFails)
+        && let Some(revision) = returns::older_alternative(case, rolled_back)
+    {
+        let reason = RestoreReason::Rejected(Verdict {
+            cause: head.rollout_state.rollback_cause(rolled_back),
+            reason: rolled_back.reason.clone(),
+        });
+        return Action::Restore { revision, reason };
     }
-    if let Some(Return::As(standing)) = due {
-        let other = returns::older_alternative(case, rolled_back);
-        if let Some(revision) = other.filter(|_| standing == ContentStanding::Excused) {
-            let reason = RestoreReason::Rejected(Verdict {
-                cause: head.rollout_state.rollback_cause(rolled_back),
-                reason: rolled_back.reason.clone(),
-            });
-            return Action::Restore { revision, reason };
-        }
-        let state = rejected::returned(head, &rolled_back.hash, standing, case.inputs.code());
+    let mut state = head.rollout_state.clone();
+    let mut changes = RejectedChanges::of(&mut state);
+    if let Some(reason) = due {
+        let comeback = Comeback {
+            reason,
+            code: case.inputs.code(),
+            at: case.inputs.now,
+        };
+        changes.bring_back(rolled_back, comeback);
+    } else if desired.inputs.is_some() {
+        changes.carry_over_inputs(desired.inputs.as_ref());
+    }
+    if state != head.rollout_state {
         return Action::UpdateRollout(Box::new(state));
-    }
-    // The next version of the operator may render the same inputs to other files, and would take
-    // them for a new change. So the rollback records the current inputs.
-    if desired.inputs.is_some() && desired.inputs != rolled_back.inputs {
-        return Action::UpdateRollout(Box::new(RolloutState {
-            rolled_back: Some(RolledBack {
-                inputs: desired.inputs.clone(),
-                ..rolled_back.clone()
-            }),
-            ..head.rollout_state.clone()
-        }));
     }
     Action::Block(BlockReason::RolledBack(rolled_back.clone()))
 }
@@ -492,17 +492,13 @@ fn decide_same_content(case: &Case<'_>, published: &PublishedHead, desired: &Des
     if let Some(verdict) = case.verdict() {
         return case.act_on(verdict);
     }
-    // The layers no longer produce the content that was rolled back, so the rollback is forgotten.
-    // If somebody writes that content again, it may be proposed again.
     if rollout_state
         .rolled_back
         .as_ref()
         .is_some_and(|entry| !desired.is_known_as(&entry.hash, entry.inputs.as_ref()))
     {
         let mut state = rollout_state.clone();
-        state.rolled_back = None;
-        state.health.rejected_sources.clear();
-        (state.health.rejected).retain(|rejected| rejected.standing.has_returned());
+        RejectedChanges::of(&mut state).forget_reverted();
         return Action::UpdateRollout(Box::new(state));
     }
     // A rollout was interrupted, and no new candidate is coming to inherit its canary pods. Any
@@ -557,7 +553,7 @@ fn propose(context: &DecisionInput<'_>, head: &Head, desired: &Desired) -> Actio
                 proven: Vec::new(),
                 ..head.rollout_state.clone()
             };
-            rejected::begin_with(&mut state, &candidate.hash);
+            RejectedChanges::of(&mut state).forget_for_trial(&candidate.hash);
             Action::UpdateRollout(Box::new(state))
         }
         _ => Action::DeleteCandidate(version.clone()),
@@ -604,11 +600,10 @@ fn decide_active_rollout(
         return supersede(head, active).into();
     }
     let update = |next| {
-        Action::UpdateRollout(Box::new(RolloutState {
-            rollout: Some(next),
-            rolled_back: None,
-            ..head.rollout_state.clone()
-        }))
+        let mut state = head.rollout_state.clone();
+        state.rollout = Some(next);
+        RejectedChanges::of(&mut state).forget_last();
+        Action::UpdateRollout(Box::new(state))
     };
     let case = Case::new(context, head);
     let confirmation = Confirmation::of(&head.rollout_state, inputs);

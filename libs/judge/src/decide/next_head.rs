@@ -9,7 +9,9 @@ use quorate_crds::{
 use super::{
     delivery::{halt, rotation},
     facts::{Action, RestoreReason, RolloutInputs, Verdict, rollout_of},
-    independent, pods, releases,
+    independent, pods,
+    rejected_changes::RejectedChanges,
+    releases,
     rollout::{bake, passed, records},
     verdict::{
         archive::archived_as,
@@ -58,7 +60,7 @@ impl NextHead<'_> {
             Action::Publish(desired) => {
                 let mut head = self.revision(desired.bundle.clone());
                 head.inputs.clone_from(&desired.inputs);
-                rejected::begin(&mut head.rollout_state, desired);
+                RejectedChanges::of(&mut head.rollout_state).forget_for_publication(desired);
                 head.changed_by.clone_from(&inputs.changed_by);
                 head
             }
@@ -77,7 +79,7 @@ impl NextHead<'_> {
                 let mut head = Head::next(before, revision, candidate.bundle, inputs.now);
                 head.inputs.clone_from(&active.inputs);
                 head.last_good = self.last_good();
-                head.rollout_state.rolled_back = None;
+                RejectedChanges::of(&mut head.rollout_state).forget_last();
                 // The last change of the config may only have been the command to promote the
                 // candidate, so the author is taken from the candidate.
                 head.changed_by = candidate.changed_by;

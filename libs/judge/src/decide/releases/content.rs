@@ -8,9 +8,8 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ContentStanding, DistributedConfigSpec, OnChange, RejectedParts, Release, ReleaseContent,
-    ReleaseStage, Releases, ReplicaState, RollbackCause, RolledBack, RolloutState, Strategy,
-    head::Head,
+    DistributedConfigSpec, OnChange, RejectedParts, Release, ReleaseContent, ReleaseStage,
+    Releases, ReplicaState, ReturnReason, RolledBack, RolloutState, Strategy,
 };
 
 use super::Step;
@@ -18,7 +17,7 @@ use crate::{
     decide::{
         facts::{Desired, RolloutInputs, Times, rollout_of},
         pods::Exposure,
-        verdict::rejected,
+        rejected_changes::{RejectedChanges, of_revision},
     },
     observed::{ObservedCandidate, ReplicaReport},
 };
@@ -253,11 +252,14 @@ impl<'a> Step<'a> {
         let is_verdict_outdated = record.is_none_or(|record| record.judges.is_subset(replaced));
         // Under Immediate, a try costs all pods of the other workloads.
         let costs_little = rollout_of(spec).strategy != Strategy::Immediate;
-        let is_due = (came_with_it && is_verdict_outdated)
-            || (self.cannot_start(release) && (is_verdict_outdated || costs_little));
-        let is_aborted = before.rollback_cause(rollback) == RollbackCause::Aborted;
-        if is_due && !is_aborted && !desired.is_rotation && !spec.suspend {
-            give_another_try(state, self.head, rollback);
+        let reason = if came_with_it && is_verdict_outdated {
+            ReturnReason::OnlyOldPodsRejected
+        } else if self.cannot_start(release) && (is_verdict_outdated || costs_little) {
+            ReturnReason::NewPodsCannotStart
+        } else {
+            return;
+        };
+        if !desired.is_rotation && !spec.suspend && self.bring_back(state, rollback, reason) {
             release.content = Some(ReleaseContent {
                 harms_predecessors: true,
                 ..trial(&desired.hash, before.highest.max(self.head.revision))
@@ -281,8 +283,7 @@ impl<'a> Step<'a> {
             return;
         }
         let before = &self.head.rollout_state;
-        let record_of =
-            |parts: &RejectedParts| rejected::of_revision(before, parts.rollback.revision);
+        let record_of = |parts: &RejectedParts| of_revision(before, parts.rollback.revision);
         let mut records = before.health.rejected_parts.iter().filter_map(record_of);
         // Only independent values are offered again.
         let Some(edit) = records.find(|record| record.offered_since.is_none()) else {
@@ -290,27 +291,23 @@ impl<'a> Step<'a> {
         };
         let rollback = &edit.rollback;
         let written_at = self.written_at(rollback.revision).unwrap_or(rollback.at);
-        let is_due = !edit.judges.is_empty()
-            && edit.judges.is_subset(replaced)
-            && edit.cause != Some(RollbackCause::Aborted)
-            && (Self::came_with(release, written_at) || self.cannot_start(release));
-        if !is_due {
+        if edit.judges.is_empty() || !edit.judges.is_subset(replaced) {
             return;
         }
-        give_another_try(state, self.head, rollback);
-        // Whatever the new pods have rejected, they lacked the edit.
-        let still_stands = |parts: &&RejectedParts| {
-            parts.rollback.revision != rollback.revision
-                && record_of(parts)
-                    .is_none_or(|record| !record.judges.contains(&release.current.digest))
+        let reason = if Self::came_with(release, written_at) {
+            ReturnReason::OnlyOldPodsRejected
+        } else if self.cannot_start(release) {
+            ReturnReason::NewPodsCannotStart
+        } else {
+            return;
         };
-        state.health.rejected_parts = before
-            .health
-            .rejected_parts
-            .iter()
-            .filter(still_stands)
-            .cloned()
-            .collect();
+        if !self.bring_back(state, rollback, reason) {
+            return;
+        }
+        // Whatever the new pods have rejected, they lacked the edit.
+        RejectedChanges::of(state).forget_parts(|parts| {
+            record_of(parts).is_some_and(|record| record.judges.contains(&release.current.digest))
+        });
         release.content = Some(ReleaseContent {
             stage: ReleaseStage::Yielding,
             harms_predecessors: true,
@@ -328,12 +325,4 @@ fn trial(hash: &str, after: i64) -> ReleaseContent {
         is_retried: false,
         probes: BTreeSet::new(),
     }
-}
-
-/// Ends a rollback, so that its content is proposed again.
-pub(super) fn give_another_try(state: &mut RolloutState, head: &Head, rollback: &RolledBack) {
-    let returned = rejected::returned(head, &rollback.hash, ContentStanding::Retried, None);
-    state.rolled_back = returned.rolled_back;
-    state.health.rejected = returned.health.rejected;
-    state.health.rejected_parts = returned.health.rejected_parts;
 }

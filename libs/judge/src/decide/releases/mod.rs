@@ -24,11 +24,15 @@ mod unknown_specs;
 mod way_back;
 
 use jiff::Timestamp;
-use quorate_crds::{ContentStanding, Release, ReleaseStage, RollbackCause, Rollout, head::Head};
+use quorate_crds::{
+    ContentStanding, Release, ReleaseStage, ReturnReason, RollbackCause, RolledBack, Rollout,
+    RolloutState, head::Head,
+};
 
 use super::{
     facts::{Action, DecisionInput, RolloutInputs, Times},
     pods::Exposure,
+    rejected_changes::{Comeback, RejectedChanges},
 };
 use crate::observed::{Pod, ReplicaReport};
 
@@ -69,7 +73,12 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     state.health.releases = releases;
     if let Some(rollback) = outdated.filter(|rollback| state.rolled_back.as_ref() == Some(rollback))
     {
-        content::give_another_try(&mut state, head, rollback);
+        let comeback = Comeback {
+            reason: ReturnReason::PodsReplaced,
+            code: None,
+            at: inputs.now,
+        };
+        RejectedChanges::of(&mut state).bring_back(rollback, comeback);
     }
     holds::list_pods(&mut state, head, inputs);
     // The order of two pod specs is not worth a guess from an old list.
@@ -102,6 +111,24 @@ impl<'a> Step<'a> {
                 (Exposure { pod, since }, report)
             })
             .collect()
+    }
+
+    /// Ends a rollback for this reason, and returns whether its content is tried again. Several
+    /// workloads may ask for the same try, which counts once.
+    fn bring_back(
+        self,
+        state: &mut RolloutState,
+        rollback: &RolledBack,
+        reason: ReturnReason,
+    ) -> bool {
+        let before = &self.head.rollout_state;
+        let has_returned = state.rejected(&rollback.hash) != before.rejected(&rollback.hash);
+        let comeback = Comeback {
+            reason,
+            code: None,
+            at: self.context.inputs.now,
+        };
+        has_returned || RejectedChanges::of(state).bring_back(rollback, comeback)
     }
 
     /// A person has chosen the content of all pods.

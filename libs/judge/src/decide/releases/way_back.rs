@@ -14,11 +14,11 @@
 //! A pod that serves becomes a probe only if its own pod spec has failed, or a person has asked.
 
 use quorate_crds::{
-    ContentRef, ContentStanding, Release, ReleaseContent, ReleaseStage, ReplicaState,
+    ContentRef, ContentStanding, Release, ReleaseContent, ReleaseStage, ReplicaState, ReturnReason,
     RollbackCause, RolloutState, pod_id,
 };
 
-use super::{Step, content::give_another_try};
+use super::Step;
 use crate::{
     decide::{facts::Times, pods::Exposure},
     observed::{ObservedCandidate, ReplicaReport},
@@ -220,9 +220,14 @@ impl Step<'_> {
             let is_rejected = desired.is_known_as(&rollback.hash, rollback.inputs.as_ref());
             desired.is_rotation && !(is_rejected && content.is_retried)
         });
-        let may_return = occasion != Occasion::Command && !self.context.spec.suspend;
-        if may_return && (have_recovered || lacks_password) {
-            give_another_try(state, self.head, &rollback);
+        let reason = if lacks_password {
+            ReturnReason::PasswordNeedsIt
+        } else if have_recovered {
+            ReturnReason::NewPodsRecovered
+        } else {
+            return;
+        };
+        if !self.context.spec.suspend && self.bring_back(state, &rollback, reason) {
             content.after = state.highest.max(self.head.revision);
             content.is_retried = true;
             content.probes.clear();

@@ -9,6 +9,7 @@ use super::rules_of_step;
 use crate::decide::{
     facts::{RolloutInputs, Times},
     pods::{is_unhealthy, usual_exits},
+    rejected_changes::RejectedChanges,
 };
 
 /// The most pods that the published Secret names as unhealthy.
@@ -44,18 +45,8 @@ pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs:
         health.usual_exits = usual_exits::before_change(before, inputs);
     }
     if rollout.health_gate().is_none() {
-        *health = HealthState {
-            rejected: std::mem::take(&mut health.rejected),
-            rejected_parts: std::mem::take(&mut health.rejected_parts),
-            pin: health.pin.take(),
-            interrupted: health.interrupted.take(),
-            cure: health.cure,
-            usual_exits: std::mem::take(&mut health.usual_exits),
-            releases: std::mem::take(&mut health.releases),
-            secrets: health.secrets.take(),
-            fallbacks: health.fallbacks.take().filter(has_only_holds),
-            ..HealthState::default()
-        };
+        forget_health(health);
+        RejectedChanges::of(state).forget_sources();
         return;
     }
     if is_new {
@@ -71,6 +62,25 @@ pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs:
         health.unhealthy = unhealthy(inputs);
     }
     health.confirmed_at = is_limited.then_some(inputs.now);
+}
+
+/// Ends the records that only the health gate keeps up to date.
+fn forget_health(health: &mut HealthState) {
+    health.unhealthy = None;
+    health.victims = None;
+    health.withdrawn_at = None;
+    health.starts.clear();
+    health.fallbacks.take_if(|all| !has_only_holds(all));
+    health.confirmed_at = None;
+    health.unproven_since = None;
+    health.failed_release = None;
+    health.stall = None;
+    health.rotation = None;
+    health.passed_gates.clear();
+    health.failing_gates.clear();
+    health.baked_code = None;
+    health.standbys = None;
+    health.next_standbys = None;
 }
 
 fn has_only_holds(fallbacks: &Fallbacks) -> bool {

@@ -6,8 +6,9 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
 use quorate_crds::{
-    ContentStanding, RejectedSource, RolledBack, RolloutState,
+    ContentStanding, RejectedSource, ReturnReason, RolledBack, RolloutState,
     head::{Bundle, Head},
 };
 use quorate_resolve::workload::{Source, View};
@@ -15,8 +16,7 @@ use quorate_resolve::workload::{Source, View};
 use super::Comparison;
 use crate::decide::{
     delivery::rotation::is_bystander,
-    facts::Traits,
-    verdict::rejected::{carry_over, latest_withheld, of_revision},
+    rejected_changes::{Comeback, RejectedChanges, latest_withheld, may_return, of_revision},
 };
 
 /// The last rollback, if its sources have yet to be recorded.
@@ -84,8 +84,8 @@ fn try_together(state: &RolloutState, all: &mut [RejectedSource]) {
         return;
     };
     let is_refused = |source: &RejectedSource| {
-        let cause = of_revision(state, source.revision).and_then(|rejected| rejected.cause);
-        cause.is_some_and(|cause| Traits::of(cause).is_refusal)
+        let record = of_revision(state, source.revision);
+        record.is_some_and(|record| !may_return(state, &record.rollback, ReturnReason::JointTrial))
     };
     let is_untried = |earlier: &RejectedSource| {
         earlier.revision != last.revision
@@ -159,16 +159,30 @@ pub fn withheld<'a, 'r>(
 /// The state to write first, if the head does not say yet that these sources are rejected, and that
 /// the content with `hash` has them.
 #[must_use]
-pub fn upkeep(head: &Head, all: Vec<RejectedSource>, hash: &str) -> Option<RolloutState> {
+pub fn upkeep(
+    head: &Head,
+    all: Vec<RejectedSource>,
+    hash: &str,
+    now: Timestamp,
+) -> Option<RolloutState> {
     let before = &head.rollout_state;
     let mut state = before.clone();
-    state.health.rejected_sources = all;
+    RejectedChanges::of(&mut state).reject_sources(all);
     let is_joint = |state: &RolloutState| {
         (state.health.rejected_sources.iter()).any(|source| source.is_on_joint_trial)
     };
-    if is_joint(&state) && !is_joint(before) {
-        state.rolled_back = None;
-        (state.health.rejected).retain(|rejected| rejected.rollback.hash != hash);
+    if is_joint(&state)
+        && !is_joint(before)
+        && let Some(last) = &before.rolled_back
+    {
+        let comeback = Comeback {
+            reason: ReturnReason::JointTrial,
+            code: None,
+            at: now,
+        };
+        let mut changes = RejectedChanges::of(&mut state);
+        changes.bring_back(last, comeback);
+        changes.forget_content(hash);
         return Some(state);
     }
     let latest = latest_withheld(&state);
@@ -176,7 +190,7 @@ pub fn upkeep(head: &Head, all: Vec<RejectedSource>, hash: &str) -> Option<Rollo
         let is_current =
             |rollback: &RolledBack| rollback.hash == hash && rollback.revision <= revision;
         if !before.rolled_back.as_ref().is_some_and(is_current) {
-            carry_over(&mut state, revision, hash);
+            RejectedChanges::of(&mut state).carry_over(revision, hash);
         }
     }
     let matters =

@@ -71,7 +71,14 @@ impl Team {
             let failed = memory::unrecorded(head, &comparison).map(|_| &self.failed);
             memory::remember(head, &comparison, failed)
         };
-        let upkeep = |head: &Head| memory::upkeep(head, remember(head), &present.bundle.hash());
+        let upkeep = |head: &Head| {
+            memory::upkeep(
+                head,
+                remember(head),
+                &present.bundle.hash(),
+                Timestamp::UNIX_EPOCH,
+            )
+        };
         if let Some(state) = upkeep(&self.head) {
             self.head.rollout_state = state;
         }
@@ -92,7 +99,7 @@ impl Team {
                 desired.bundle.clone(),
                 Timestamp::UNIX_EPOCH,
             );
-            rejected::begin(&mut self.head.rollout_state, &desired);
+            RejectedChanges::of(&mut self.head.rollout_state).forget_for_publication(&desired);
         }
         Self { words, ..self }
     }
@@ -132,8 +139,17 @@ impl Team {
     }
 
     fn returns(mut self, standing: ContentStanding) -> Self {
-        let hash = self.head.rollout_state.rolled_back.clone().unwrap().hash;
-        self.head.rollout_state = rejected::returned(&self.head, &hash, standing, None);
+        let rollback = self.head.rollout_state.rolled_back.clone().unwrap();
+        let reason = match standing {
+            ContentStanding::Excused => ReturnReason::OldContentFails,
+            _ => ReturnReason::OutageOver,
+        };
+        let comeback = Comeback {
+            reason,
+            code: None,
+            at: Timestamp::UNIX_EPOCH,
+        };
+        assert!(RejectedChanges::of(&mut self.head.rollout_state).bring_back(&rollback, comeback));
         let words = self.words;
         self.write(words)
     }

@@ -5,38 +5,12 @@
 //! candidate that goes to one pod first, under any strategy. An offer adds nothing to the history
 //! unless that pod accepts it.
 
-use jiff::Timestamp;
-use quorate_crds::{
-    ContentStanding, RejectedContent, RollbackCause, RolledBack, RolloutState, head::Head,
-};
+use quorate_crds::{ContentStanding, RejectedContent, RollbackCause, head::Head};
 
-use super::rejected::amend;
 use crate::decide::{
     facts::{RolloutInputs, Times},
     pods::Victims,
 };
-
-/// Plans the next offer after the rollback of content that differs only in independent values. The
-/// pauses double, and the last offer comes an hour after the first rollback.
-pub fn schedule(state: &mut RolloutState, rollback: &RolledBack, times: Times) {
-    let mut all = state.health.rejected.iter_mut();
-    let Some(rejected) = all.find(|rejected| rejected.rollback.hash == rollback.hash) else {
-        return;
-    };
-    if rejected.cause == Some(RollbackCause::Aborted) {
-        rejected.offered_since = None;
-        return;
-    }
-    let end = rejected
-        .offered_since
-        .get_or_insert(rollback.at)
-        .as_second()
-        + times.memory();
-    let next = rollback.at.as_second() + times.offer_pause(rejected.retries);
-    if rollback.at.as_second() < end {
-        rejected.retry_at = Timestamp::from_second(next.min(end)).ok();
-    }
-}
 
 /// The record of this content, if it has returned as an offer.
 #[must_use]
@@ -100,16 +74,4 @@ fn leaves_the_pod_serving(rejected: &RejectedContent) -> bool {
     use RollbackCause::{RefusedByCanary, Rejected, VotedDown};
     matches!(rejected.cause, Some(RefusedByCanary | Rejected | VotedDown))
         && rejected.doubt.is_none()
-}
-
-/// The state in which this content is offered. Its values stay on record as rejected, so that no
-/// other change brings them to the pods meanwhile.
-#[must_use]
-pub fn begin(head: &Head, hash: &str) -> RolloutState {
-    let mut state = head.rollout_state.clone();
-    amend(&mut state, hash, |rejected| {
-        rejected.standing = ContentStanding::Retried;
-        rejected.retries = rejected.retries.saturating_add(1);
-    });
-    state
 }

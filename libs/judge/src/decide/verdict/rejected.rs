@@ -1,4 +1,4 @@
-//! Keeps the published Secret's record of content that was rolled back.
+//! Describes a rollback for its record, and finds the earlier rollbacks that count again.
 //!
 //! A verdict is about one content with one pod spec. So a protected workload's new pod spec tries
 //! rejected content anew, and the result of that try says nothing about the earlier pod spec.
@@ -7,11 +7,12 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ContentStanding as Standing, Doubt, PodSet, Proof, RejectedContent, RejectedSource,
-    ReplicaState, RollbackCause, RolledBack, Rollout, RolloutState, head::Head, pod_id,
+    ContentStanding as Standing, Doubt, PodSet, Proof, RejectedContent, ReplicaState, ReturnReason,
+    RollbackCause, RolledBack, Rollout, RolloutState, head::Head, pod_id,
 };
 
 use super::{good::with_proof, implied_gates::has_failed_for_refusals};
+pub use crate::decide::rejected_changes::{latest_withheld, of_revision};
 use crate::{
     decide::{
         facts::{DecisionInput, Desired, RolloutInputs, Times, Verdict, proofs},
@@ -19,12 +20,10 @@ use crate::{
             Exposure, Finding, Victims,
             stage::{is_at_work, running_for},
         },
+        rejected_changes::{Comeback, RejectedChanges},
     },
     observed::{Pod, ReplicaReport},
 };
-
-/// The most rejected contents that the published Secret remembers.
-const MAX_CONTENTS: usize = 8;
 
 /// The most characters of each reason.
 const MAX_REASON: usize = 300;
@@ -94,16 +93,14 @@ impl Rollback<'_> {
         };
         let health = &mut state.health;
         health.starts.retain(|known| known.hash != rollback.hash);
-        (health.rejected).retain(|other| other.rollback.hash != rollback.hash);
-        health.rejected.insert(0, new);
-        health.rejected.truncate(MAX_CONTENTS);
+
         health.withdrawn_at = self
             .is_shared()
             .then_some(rollback.at)
             .or(health.withdrawn_at);
         health.victims = self.victims(&rollback.hash).filter(|_| is_gated);
         health.interrupted = None;
-        state.rolled_back = Some(rollback);
+        RejectedChanges::of(state).reject(rollback, new);
     }
 
     /// The pod specs of the pods that have refused the content or failed with it. If the verdict
@@ -242,163 +239,9 @@ pub fn alternative(head: &Head) -> Option<i64> {
 
 /// Records that the alternative is restored, and restarts the affected pods' time to recover.
 pub fn record_alternative(state: &mut RolloutState, now: Timestamp) {
-    for rejected in &mut state.health.rejected {
-        rejected.alternative = None;
-    }
+    RejectedChanges::of(state).use_up_alternatives();
     if let Some(victims) = &mut state.health.victims {
         victims.at = now;
-    }
-}
-
-/// Records that the desired content is published. The last rollback stays in force if the desired
-/// content leaves out the rejected sources.
-pub fn begin(state: &mut RolloutState, desired: &Desired) {
-    let standing = state.rolled_back.take_if(|_| desired.keeps_rollback);
-    begin_with(state, &desired.hash);
-    state.rolled_back = standing;
-    if !desired.keeps_rollback {
-        release_sources(state, |_| true);
-    }
-}
-
-fn release_sources(state: &mut RolloutState, is_meant: impl Fn(&RejectedSource) -> bool) {
-    for source in &mut state.health.rejected_sources {
-        source.is_released |= is_meant(source);
-    }
-}
-
-fn release_parts(state: &mut RolloutState, revision: Option<i64>) {
-    (state.health.rejected_parts).retain(|rejected| Some(rejected.rollback.revision) != revision);
-}
-
-/// Records that content begins a rollout. An earlier rejection of the content is forgotten, unless
-/// the content has returned by itself.
-pub fn begin_with(state: &mut RolloutState, hash: &str) {
-    let own = state.rolled_back.take().filter(|last| last.hash == hash);
-    release_parts(state, own.map(|last| last.revision));
-    let all = &mut state.health.rejected;
-    all.retain(|rejected| rejected.rollback.hash != hash || rejected.standing.has_returned());
-}
-
-/// The state in which rolled back content returns.
-#[must_use]
-pub fn returned(
-    head: &Head,
-    hash: &str,
-    standing: Standing,
-    code: Option<&String>,
-) -> RolloutState {
-    let mut state = head.rollout_state.clone();
-    if standing == Standing::Excused && release_secrets_first(&mut state) {
-        return state;
-    }
-    let revision = state.rolled_back.as_ref().map(|rollback| rollback.revision);
-    release_parts(&mut state, revision);
-    amend(&mut state, hash, |rejected| {
-        let count = match standing {
-            Standing::Excused => &mut rejected.excuses,
-            _ => &mut rejected.retries,
-        };
-        *count = count.saturating_add(1);
-        (rejected.standing, rejected.code) = (standing, code.cloned());
-    });
-    if standing == Standing::Retried {
-        // The evidence for a retry concerns only the last rollback. So the sources of an earlier
-        // rollback stay held.
-        release_sources(&mut state, |source| Some(source.revision) == revision);
-        let earlier = latest_withheld(&state).and_then(|revision| of_revision(&state, revision));
-        state.rolled_back = earlier.map(|rejected| rejected.rollback.clone());
-    }
-    state
-}
-
-/// When pods fail on the old content, a password may have been revoked. So the newest Secrets are
-/// tried once without the ConfigMaps that were rejected. Returns whether that try begins.
-///
-/// A ConfigMap that was rejected after those Secrets has failed together with the revoked password,
-/// so the ConfigMap gets another try.
-fn release_secrets_first(state: &mut RolloutState) -> bool {
-    let all = state.health.rejected_sources.iter_mut();
-    let (mut secrets, mut maps): (Vec<_>, Vec<_>) = all
-        .filter(|rejected| !rejected.is_released)
-        .partition(|rejected| is_secret(rejected));
-    let digests: Vec<_> = secrets.iter().map(|secret| secret.digest.clone()).collect();
-    let is_untried = !digests.is_empty() && maps.iter().any(|map| map.tried_without != digests);
-    if !is_untried {
-        return false;
-    }
-    for secret in &mut secrets {
-        secret.is_released = true;
-    }
-    for map in &mut maps {
-        map.tried_without.clone_from(&digests);
-    }
-    let last_secret = secrets.iter().map(|secret| secret.revision).max();
-    for rejected in &mut state.health.rejected {
-        if rejected.standing == Standing::Blamed && Some(rejected.rollback.revision) > last_secret {
-            rejected.standing = Standing::Withdrawn;
-        }
-    }
-    true
-}
-
-pub(super) fn is_secret(rejected: &RejectedSource) -> bool {
-    rejected.source.starts_with("secret/")
-}
-
-/// The last rollback that still keeps a source from the pods.
-#[must_use]
-pub fn latest_withheld(state: &RolloutState) -> Option<i64> {
-    let all = state.health.rejected_sources.iter();
-    all.filter(|rejected| !rejected.is_released)
-        .map(|rejected| rejected.revision)
-        .max()
-}
-
-/// What is remembered of the content of a revision.
-#[must_use]
-pub fn of_revision(state: &RolloutState, revision: i64) -> Option<&RejectedContent> {
-    let mut all = state.health.rejected.iter();
-    all.rfind(|rejected| rejected.rollback.revision == revision)
-}
-
-/// Moves the rollback of a revision to other content, which has the same rejected sources together
-/// with later changes. That content is then reported and retried as the first content would be.
-pub fn carry_over(state: &mut RolloutState, revision: i64, hash: &str) {
-    let first = of_revision(state, revision).cloned();
-    let last = state.rolled_back.take();
-    let rollback = (last.clone().filter(|last| last.revision == revision))
-        .or_else(|| Some(first.as_ref()?.rollback.clone()))
-        .or(last);
-    let moved = |rollback: RolledBack| RolledBack {
-        inputs: rollback.inputs.filter(|_| rollback.hash == hash),
-        hash: hash.to_owned(),
-        ..rollback
-    };
-    state.rolled_back = rollback.map(moved);
-    let Some(first) = first.filter(|first| first.rollback.hash != hash) else {
-        return;
-    };
-    let all = &mut state.health.rejected;
-    all.retain(|other| {
-        let is_earlier_copy = other.rollback.revision == revision && *other != first;
-        !is_earlier_copy && other.rollback.hash != hash
-    });
-    let rollback = moved(first.rollback.clone());
-    all.insert(0, RejectedContent { rollback, ..first });
-    all.truncate(MAX_CONTENTS);
-}
-
-/// Changes the record of some content, and of all content to which its rollback was carried over.
-pub(crate) fn amend(state: &mut RolloutState, hash: &str, change: impl Fn(&mut RejectedContent)) {
-    state.rolled_back = None;
-    let revision = state
-        .rejected(hash)
-        .map(|rejected| rejected.rollback.revision);
-    let all = state.health.rejected.iter_mut();
-    for rejected in all.filter(|rejected| Some(rejected.rollback.revision) == revision) {
-        rejected.retry_at = None;
-        change(rejected);
     }
 }
 
@@ -420,10 +263,9 @@ pub fn recall(head: &Head, desired: &Desired, inputs: &RolloutInputs) -> Option<
         return None;
     }
     let earlier = remembered(head, inputs.times, inputs.now).find(is_desired)?;
-    Some(RolloutState {
-        rolled_back: Some(earlier.clone()),
-        ..state.clone()
-    })
+    let mut next = state.clone();
+    RejectedChanges::of(&mut next).reject_again(earlier);
+    Some(next)
 }
 
 /// The state in which a new pod spec tries the rejected content of its sources, because the content
@@ -456,11 +298,13 @@ pub fn try_with_new_code(context: &DecisionInput<'_>, head: &Head) -> Option<Rol
         ..proof.clone()
     });
     let mut next = with_proof(state, inherited);
-    amend(&mut next, &rejected.hash, |rejected| {
-        (rejected.standing, rejected.code) = (Standing::Retried, Some(code.clone()));
-        (rejected.retries, rejected.excuses) = (0, 0);
-    });
-    Some(next)
+    let comeback = Comeback {
+        reason: ReturnReason::NewPodSpec,
+        code: Some(code),
+        at: context.inputs.now,
+    };
+    let has_returned = RejectedChanges::of(&mut next).bring_back(rejected, comeback);
+    has_returned.then_some(next)
 }
 
 /// The record of the published content, if the content has returned from a rollback and has not

@@ -1,15 +1,8 @@
 //! Decides when content that was rolled back is tried again, because it may not have been the
 //! cause.
 //!
-//! | Evidence | The content returns |
-//! |---|---|
-//! | Pods later fail on the old content too | *Excused*: for a while, failed starts do not count |
-//! | It was rolled back in an outage that is over, or that a Secret has ended | *Retried*, once |
-//! | Another workload has got its Secret since, and may be its server | *Retried*, once its failed pod ends |
-//! | Its pods have failed only to start, and others serve | *Retried*, twice and minutes apart |
-//! | The old files did not end the failure, and the same pods recover later | *Retried*, once |
-//! | Its pods were broken before, and have been replaced | *Retried*, once |
-//! | It differs only in independent values | As an [offer](super::offers), for an hour |
+//! [`due`] finds the evidence in what the pods and gates have done since the rollback. The table of
+//! [`ReturnRule`](crate::decide::rejected_changes::ReturnRule) says how often each reason applies.
 //!
 //! Guarantees that content returns a bounded number of times. If both contents keep failing, the
 //! newer content stays in the end, as it would without Quorate. Assumes that a fresh pod on the old
@@ -17,7 +10,8 @@
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ContentStanding as Standing, Doubt, RejectedContent, RollbackCause, RolledBack, head::Head,
+    ContentStanding as Standing, Doubt, RejectedContent, ReturnReason, RollbackCause, RolledBack,
+    head::Head,
 };
 
 use super::{Case, gates_after_rollback::OldContent, offers, rejected};
@@ -29,16 +23,10 @@ use crate::{
             self, Exposure, Finding, Stage, Starts, Victims,
             stage::{down_for, running_for},
         },
+        rejected_changes::{LAST_EXCUSE, is_secret, may_return},
     },
     observed::{Pod, Succession, health::Incident},
 };
-
-/// Content stays for good once it was retried this often because the old content fails too.
-const LAST_EXCUSE: u8 = 5;
-
-/// Content that has been retried this often no longer returns when another workload gets its
-/// Secret.
-const LAST_RETRY: u8 = 3;
 
 /// Whether these failures do not roll the published content back, because the old content has
 /// failed too. A pod that has worked since the content returned shows that the outage is over, so a
@@ -95,18 +83,9 @@ pub fn awaits_take_back(rollback: &RolledBack, inputs: &RolloutInputs) -> bool {
     inputs.workload.is_some() && is_fresh && has_failed_pod
 }
 
-/// How rolled back content returns.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Return {
-    /// As any change, with this standing.
-    As(Standing),
-    /// As an offer to one pod.
-    Offer,
-}
-
-/// How rolled back content returns, if it is due.
+/// The reason for which rolled back content returns now. The first that applies gives its name.
 #[must_use]
-pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<Return> {
+pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<ReturnReason> {
     let (head, inputs) = (case.head, case.inputs);
     let rejected = head.rollout_state.rejected(&rollback.hash)?;
     let gates = OldContent::of(case);
@@ -136,16 +115,17 @@ pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<Return> {
         // overtake that revision, so it waits a moment.
         let has_settled = inputs.seconds_since(head.decided_at).cast_signed() >= Times::REPORT_LAG;
         let is_due = has_settled && offers::is_due(rejected, aftermath.old_content_fails(), inputs);
-        return is_due.then_some(Return::Offer);
+        return is_due.then_some(ReturnReason::Offer);
     }
-    let standing = if aftermath.has_gone_before_its_server() {
-        (!awaits_take_back(rollback, inputs)).then_some(Standing::Retried)
-    } else if aftermath.has_not_helped() {
-        aftermath.may_excuse().then_some(Standing::Excused)
-    } else {
-        aftermath.deserves_retry().then_some(Standing::Retried)
-    };
-    standing.map(Return::As)
+    let allows = |reason| may_return(&head.rollout_state, rollback, reason);
+    if allows(ReturnReason::ServerHasSecret) && aftermath.has_gone_before_its_server() {
+        return (!awaits_take_back(rollback, inputs)).then_some(ReturnReason::ServerHasSecret);
+    }
+    if aftermath.has_not_helped() {
+        let is_due = allows(ReturnReason::OldContentFails) && aftermath.may_excuse();
+        return is_due.then_some(ReturnReason::OldContentFails);
+    }
+    aftermath.reason_for_retry(allows)
 }
 
 /// The still older revision to restore first, when pods fail on the restored revision too. The
@@ -158,7 +138,7 @@ pub fn older_alternative(case: &Case<'_>, rollback: &RolledBack) -> Option<i64> 
     let is_recent = inputs.seconds_since(rollback.at).cast_signed() < inputs.times.observation();
     let mut sources = state.health.rejected_sources.iter();
     let lacks_untried_secret = state.rejected(&rollback.hash)?.excuses == 0
-        && sources.any(|source| !source.is_released && rejected::is_secret(source));
+        && sources.any(|source| !source.is_released && is_secret(source));
     let logged =
         rejected::alternative(case.head).filter(|older| case.context.log.contains_key(older));
     logged.filter(|_| is_recent && !lacks_untried_secret)
@@ -217,8 +197,6 @@ impl<'a> Aftermath<'a> {
         let tried_at =
             (context.log.get(&rollback.revision)).map_or(rollback.at, |entry| entry.time);
         inputs.protected.peer_has_secret_since > Some(tried_at.as_second())
-            && self.rejected.retries < LAST_RETRY
-            && !Traits::of(self.cause).is_refusal
             && replace::hindrance(head, inputs, self.starts.deadline).is_none()
     }
 
@@ -271,10 +249,10 @@ impl<'a> Aftermath<'a> {
                 .as_ref()
                 .is_some_and(OldContent::has_stopped_working);
         // Refused content normally stays rejected. But a check may have refused a password that was
-        // not valid yet, so content with Secrets may return unless it was aborted.
-        let may_return = !Traits::of(self.cause).is_refusal
-            || (has_secrets && self.cause != RollbackCause::Aborted);
-        may_return && (failing.len() * 2 > heard || (one_is_enough && cannot_start) || fails_a_gate)
+        // not valid yet, so content with Secrets may return.
+        let is_open_to_doubt = has_secrets || !Traits::of(self.cause).is_refusal;
+        is_open_to_doubt
+            && (failing.len() * 2 > heard || (one_is_enough && cannot_start) || fails_a_gate)
     }
 
     /// Whether a pod has failed since the rollback, and not by a stray crash or a brief outage.
@@ -303,25 +281,45 @@ impl<'a> Aftermath<'a> {
         (!is_last || is_down) && replace::hindrance(head, inputs, self.starts.deadline).is_none()
     }
 
-    fn deserves_retry(&self) -> bool {
-        if self.is_blamed() && self.cause == RollbackCause::Unready && self.has_recovered_with_it()
-        {
-            return true;
+    /// The first reason for a retry that has its evidence, and that `allows` accepts.
+    fn reason_for_retry(&self, allows: impl Fn(ReturnReason) -> bool) -> Option<ReturnReason> {
+        let was_unready = self.is_blamed() && self.cause == RollbackCause::Unready;
+        if was_unready && allows(ReturnReason::RecoveredWithIt) && self.has_recovered_with_it() {
+            return Some(ReturnReason::RecoveredWithIt);
         }
-        let is_time = self
-            .rejected
-            .retry_at
-            .is_some_and(|at| at <= self.case.inputs.now)
-            && self.rejected.offered_since.is_none();
+        let had_recovered = self.rejected.doubt == Some(Doubt::RecoveredWithIt);
+        let evidence = [
+            (ReturnReason::OutageOver, self.is_withdrawn()),
+            (
+                ReturnReason::StartMayHaveFailedByChance,
+                self.is_pause_over(),
+            ),
+            (
+                ReturnReason::RecoveredWithIt,
+                self.is_blamed() && had_recovered,
+            ),
+            (
+                ReturnReason::OldFilesDidNotHelp,
+                self.is_blamed() && self.was_innocent(),
+            ),
+            (
+                ReturnReason::GateRecovered,
+                self.has_outlasted_a_gate_failure(),
+            ),
+        ];
+        let (reason, _) =
+            (evidence.into_iter()).find(|(reason, holds)| *holds && allows(*reason))?;
+        (self.are_all_well() && self.do_gates_allow_a_try()).then_some(reason)
+    }
 
+    /// Whether the time for a planned retry has come.
+    fn is_pause_over(&self) -> bool {
+        let (inputs, rejected) = (self.case.inputs, self.rejected);
+        let is_time = rejected.retry_at.is_some_and(|at| at <= inputs.now);
         // The workload may have been scaled down since the retry was planned, and the retry would
         // then risk its only pod. So this is checked again.
-        let can_spare_a_pod = self.case.inputs.can_spare_a_pod() != Some(false);
-        let is_due = self.is_withdrawn()
-            || (self.is_open && is_time && can_spare_a_pod)
-            || (self.is_blamed() && self.was_innocent())
-            || self.has_outlasted_a_gate_failure();
-        is_due && self.are_all_well() && self.do_gates_allow_a_try()
+        let can_spare_a_pod = inputs.can_spare_a_pod() != Some(false);
+        self.is_open && is_time && rejected.offered_since.is_none() && can_spare_a_pod
     }
 
     /// Whether the outage is over, as far as gates can tell. The gates of a protected workload
@@ -338,7 +336,6 @@ impl<'a> Aftermath<'a> {
     /// passes the gate now. A container that has restarted may have been cured by the restart, so
     /// it shows no outage. A successor that has struggled to start does show one.
     fn has_outlasted_a_gate_failure(&self) -> bool {
-        let is_first_try = self.rejected.retries == 0 && self.rejected.excuses == 0;
         let has_failed_too = self.gates.as_ref().is_some_and(OldContent::has_failed_too);
         let victims = Victims::of(self.case.inputs);
         let has_recovered = |witness: &Exposure<'_>| {
@@ -349,7 +346,7 @@ impl<'a> Aftermath<'a> {
             || self
                 .successors()
                 .any(|pod| self.has_struggled_to_start(pod));
-        is_first_try && has_failed_too && was_outage
+        has_failed_too && was_outage
     }
 
     /// Whether the pods with a sidecar have shown since the rollback that the change was not what
@@ -368,8 +365,7 @@ impl<'a> Aftermath<'a> {
             Some(Doubt::OldFilesRefused) => {
                 !victims.is_empty() && victims.iter().all(reloads_again)
             }
-            Some(Doubt::RecoveredWithIt) => true,
-            Some(Doubt::DuringRotation | Doubt::Unknown) | None => false,
+            _ => false,
         };
         // A pod that stays down on its old files shows that the change was not the cause. The wait
         // is shorter for an application that is told of new files, because it has no reason to be

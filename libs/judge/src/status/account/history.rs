@@ -24,6 +24,7 @@ pub fn changed_source(source: &Source, keys: &BTreeSet<String>) -> ChangedSource
     ChangedSource {
         name: source.to_string(),
         layer: None,
+        origins: Vec::new(),
         keys: keys.iter().take(MAX_NAMES).cloned().collect(),
     }
 }

@@ -34,6 +34,7 @@ pub(super) fn describe(
         let source = ChangedSource {
             name: format!("cluster/{cluster}"),
             layer: None,
+            origins: Vec::new(),
             keys: first_keys(&changed.into_values().flatten().collect()),
         };
         return waiting(facts.inputs.now, None, vec![source]);
@@ -76,6 +77,7 @@ pub(super) fn describe(
         .map(|((source, layer), keys)| ChangedSource {
             name: name(&source, &key),
             layer,
+            origins: Vec::new(),
             keys: first_keys(&keys),
         });
     waiting(

@@ -1,0 +1,136 @@
+//! The table of the reasons for a return. A new reason needs a row here to compile, and a row in
+//! docs/config/health.md to pass the tests.
+
+use quorate_crds::{RejectedContent, ReturnReason, RollbackCause, RolledBack, RolloutState};
+
+use crate::decide::facts::Traits;
+
+/// Content stays for good once it has returned this often because the old content fails too.
+pub const LAST_EXCUSE: u8 = 5;
+
+/// How often a reason may bring the same change back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Budget {
+    /// Only if the change has not returned before.
+    Once,
+    /// Until the change has been retried this often.
+    Retries(u8),
+    /// Until it has returned [`LAST_EXCUSE`] times for this reason. It is then no longer rolled back
+    /// for the health of its pods.
+    Excuses,
+    /// With growing pauses, for an hour.
+    Hour,
+    /// Once for each of these. The evidence for the reason tells a new one from the last.
+    OnceFor(&'static str),
+}
+
+/// How pods get a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Way {
+    /// As new files from their sidecar.
+    Sidecar,
+    /// By a restart that a config asks for.
+    Restart,
+    /// By the rollout of a protected workload.
+    Protection,
+}
+
+/// The strongest objection that a reason overrides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Objection {
+    /// Pods or gates have failed with the change.
+    Failure,
+    /// A pre-publish check or a vote has refused it.
+    Refusal,
+    /// A person has aborted it.
+    Abort,
+}
+
+/// The properties of a reason.
+#[derive(Clone, Copy, Debug)]
+pub struct ReturnRule {
+    /// How often it applies.
+    pub budget: Budget,
+    /// The ways of delivery that it serves.
+    pub serves: &'static [Way],
+    /// The strongest objection that it overrides.
+    pub overrides: Objection,
+    /// Whether new pods have earned the try, so that the change gets all its retries anew.
+    pub is_fresh_start: bool,
+    /// The reason for people, as a clause after "because".
+    pub because: &'static str,
+}
+
+impl ReturnRule {
+    /// The properties of this reason.
+    #[must_use]
+    pub const fn of(reason: ReturnReason) -> Self {
+        use Budget::{Excuses, Hour, Once, OnceFor, Retries};
+        use Objection::{Abort, Failure, Refusal};
+        use ReturnReason as Reason;
+        const ALL: &[Way] = &[Way::Sidecar, Way::Restart, Way::Protection];
+        const SIDECAR: &[Way] = &[Way::Sidecar];
+        const CONFIG: &[Way] = &[Way::Sidecar, Way::Restart];
+        const FIXED: &[Way] = &[Way::Restart, Way::Protection];
+        const PROTECTION: &[Way] = &[Way::Protection];
+        const POD_SPEC: Budget = OnceFor("pod spec");
+        #[rustfmt::skip]
+        let (budget, serves, overrides, is_fresh_start, because) = match reason {
+            Reason::OutageOver                 => (Once,                   ALL,        Refusal, false, "the pods without it had failed too, and all pods are healthy again"),
+            Reason::OldFilesDidNotHelp         => (Once,                   SIDECAR,    Refusal, false, "the old files did not cure the failed pods, and all pods are healthy now"),
+            Reason::GateRecovered              => (Once,                   CONFIG,     Failure, false, "a gate went on failing with the old files, and passes now"),
+            Reason::RecoveredWithIt            => (Once,                   ALL,        Failure, false, "a failed pod has recovered while it still had the change"),
+            Reason::StartMayHaveFailedByChance => (Retries(2),             FIXED,      Failure, false, "its pods had failed only to start, which can happen by chance"),
+            Reason::OldContentFails            => (Excuses,                ALL,        Refusal, false, "the pods fail without it too"),
+            Reason::SecretsFirst               => (OnceFor("value"),       PROTECTION, Refusal, false, "the pods fail without it too, so its Secrets are tried by themselves"),
+            Reason::ServerHasSecret            => (Retries(3),             PROTECTION, Failure, false, "another workload has got the same Secret since, and may be its server"),
+            Reason::JointTrial                 => (OnceFor("pair"),        PROTECTION, Failure, false, "two sources have failed one after the other, and may only work together"),
+            Reason::Offer                      => (Hour,                   SIDECAR,    Refusal, false, "the value of an independent source may have become valid"),
+            Reason::RotationOver               => (Retries(1),             CONFIG,     Refusal, false, "it had failed while a password was being rotated, and that is over"),
+            Reason::NewPodSpec                 => (POD_SPEC,               PROTECTION, Abort,   true,  "the workload has a new pod spec, which may need it"),
+            Reason::OnlyOldPodsRejected        => (POD_SPEC,               SIDECAR,    Refusal, false, "only the pods that a release replaces had rejected it"),
+            Reason::NewPodsCannotStart         => (POD_SPEC,               SIDECAR,    Refusal, false, "the new pods of a release cannot start without it"),
+            Reason::NewPodsRecovered           => (OnceFor("release"),     SIDECAR,    Refusal, false, "the new pods of its release have recovered with it"),
+            Reason::PasswordNeedsIt            => (OnceFor("password"),    SIDECAR,    Refusal, false, "a new password can reach the pods of its release only together with it"),
+            Reason::PodsReplaced               => (OnceFor("replacement"), CONFIG,     Refusal, false, "the pods whose checks had refused it have been replaced"),
+            Reason::Unknown                    => (Retries(0),             ALL,        Failure, false, "another version of the operator has seen a reason for it"),
+        };
+        Self {
+            budget,
+            serves,
+            overrides,
+            is_fresh_start,
+            because,
+        }
+    }
+}
+
+impl Objection {
+    const fn of(cause: RollbackCause) -> Self {
+        match cause {
+            RollbackCause::Aborted => Self::Abort,
+            _ if Traits::of(cause).is_refusal => Self::Refusal,
+            _ => Self::Failure,
+        }
+    }
+}
+
+impl Budget {
+    const fn is_spent(self, rejected: &RejectedContent) -> bool {
+        match self {
+            Self::Once => rejected.retries > 0 || rejected.excuses > 0,
+            Self::Retries(most) => rejected.retries >= most,
+            Self::Excuses | Self::Hour | Self::OnceFor(_) => false,
+        }
+    }
+}
+
+/// Whether this reason may bring the content of a rollback back. Every return passes this check,
+/// which alone keeps a person's abort in force.
+#[must_use]
+pub fn may_return(state: &RolloutState, rollback: &RolledBack, reason: ReturnReason) -> bool {
+    let rule = ReturnRule::of(reason);
+    let record = state.rejected(&rollback.hash);
+    let is_spent = record.is_some_and(|record| rule.budget.is_spent(record));
+    !is_spent && Objection::of(state.rollback_cause(rollback)) <= rule.overrides
+}
