@@ -28,14 +28,16 @@ pub async fn emit_events(
         if operator.store.was_emitted(&key, &name) {
             continue;
         }
-        // People look for warnings at their workload, and may not know of its config.
+        // People look for warnings and returns at their workload, and may not know of its config.
         let workload = operator.store.protections.get(&key).workload;
         let is_own = event
             .regarding
             .as_ref()
             .is_some_and(|of| of.uid == config.metadata.uid);
+        let is_news = event.type_.as_deref() == Some("Warning")
+            || event.reason.as_deref() == Some(status::RETURNED);
         let copy = workload
-            .filter(|_| is_own && event.type_.as_deref() == Some("Warning"))
+            .filter(|_| is_own && is_news)
             .map(|of| status::on_workload(&event, (&key.namespace, &of.reference, &of.state.uid)));
         let written = async {
             let created = create_event(&operator.client, &event).await;

@@ -11,13 +11,14 @@ use super::gates::{concerned, subject};
 use crate::{
     Key, Operator,
     decide::{
-        delivery::replace::victims_to_evict,
+        delivery::replace::{Ending, victims_to_evict},
         facts::rollout_of,
         pods::{Victims, restarted},
         verdict::{implied_gates::with_implied, offers},
     },
     gates::{Check, GateError, Pods, Readings},
     observe::pods,
+    status::PodEnding,
     store::{HeadSnapshot, Pod, WorkloadsUnknown, health::Recheck},
     workloads::stuck::evict,
 };
@@ -50,7 +51,13 @@ pub(super) async fn mend(
     if may_evict && !config.spec.suspend && !offers::are_going_on(head) {
         let deadline = rollout.progress_deadline().seconds().cast_signed();
         for pod in victims_to_evict(&inputs, deadline) {
-            if let Err(error) = evict(operator, &key, pod).await {
+            let ending = PodEnding {
+                config,
+                workload: None,
+                pod,
+                ending: Ending::StaysBroken,
+            };
+            if let Err(error) = evict(operator, &ending).await {
                 tracing::info!(config = %key, %error, "a broken pod stays for now");
                 break;
             }

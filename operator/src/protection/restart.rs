@@ -26,6 +26,7 @@ use crate::{
         sources::choose::NewVersion,
     },
     observe::pods,
+    status::PodEnding,
     store::{HeadSnapshot, ObservedWorkload, TemplateKind, TemplateVersion, protections::Turn},
     workloads::{restart::explain, stuck},
 };
@@ -224,11 +225,18 @@ impl Restarter<'_> {
             .store
             .protections
             .amend(&key, |known| known.attempts = plan.attempts);
+        let workload = operator.store.protections.get(&key).workload;
+        let ending = |pod| PodEnding {
+            config: self.config,
+            workload: workload.as_deref(),
+            pod,
+            ending: plan.ending_of(pod),
+        };
         for pod in &plan.delete {
-            stuck::delete(operator, &key, pod).await?;
+            stuck::delete(operator, &ending(pod)).await?;
         }
         for pod in &plan.evict {
-            if let Err(error) = stuck::evict(operator, &key, pod).await {
+            if let Err(error) = stuck::evict(operator, &ending(pod)).await {
                 tracing::debug!(config = %key, %error, "a pod that is to be replaced keeps running for now");
             }
         }

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use http::{Method, Request};
-use k8s_openapi::api::core::v1 as core;
+use jiff::Timestamp;
+use k8s_openapi::api::{core::v1 as core, events::v1::Event};
 use kube::{
-    Api,
-    api::{DeleteParams, Preconditions},
+    Api, Client, ResourceExt,
+    api::{DeleteParams, PostParams, Preconditions},
 };
 use quorate_crds::{DistributedConfig, RestartState, WorkloadKind};
 use serde_json::{Value, json};
@@ -18,11 +19,12 @@ use crate::{
     decide::{
         delivery::{
             pin::named,
-            replace::{Peers, Replacement},
+            replace::{Ending, Peers, Replacement},
         },
         facts::{PinnedPod, RolloutInputs, rollout_of},
         pods::starts,
     },
+    status::{Means, PodEnding},
     store::{HeadSnapshot, Pod, TemplateKind},
 };
 
@@ -33,7 +35,8 @@ const EVICTION_LIMIT: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 /// Those of the API server.
-pub async fn delete(operator: &Operator, config: &Key, pod: &Pod) -> Result<(), ApiError> {
+pub async fn delete(operator: &Operator, ending: &PodEnding<'_>) -> Result<(), ApiError> {
+    let (config, pod) = (&Key::of(ending.config), ending.pod);
     let pods: Api<core::Pod> = Api::namespaced(operator.client.clone(), &config.namespace);
     let deleted = async {
         let read = pods.get(&pod.name).await?;
@@ -50,6 +53,8 @@ pub async fn delete(operator: &Operator, config: &Key, pod: &Pod) -> Result<(), 
         });
         pods.delete(&pod.name, &params).await?;
         tracing::info!(%config, pod = pod.name, "deleted a stuck pod, so that it is replaced");
+        let events = ending.events(Means::Deletion, Timestamp::now());
+        tokio::spawn(announce(operator.client.clone(), events));
         Ok(())
     };
     let deleted = call(|| format!("delete Pod {}", pod.name), deleted).await;
@@ -104,7 +109,13 @@ pub async fn replace_pinned(
             origin.is_some_and(|origin| origin.pin != workload.pin(&key.name))
         });
         if let Some(pod) = replacement.stuck_with_pin(&outdated.collect::<Vec<_>>()) {
-            delete(operator, &key, pod).await?;
+            let ending = PodEnding {
+                config,
+                workload: None,
+                pod,
+                ending: Ending::Outdated,
+            };
+            delete(operator, &ending).await?;
         }
     }
     Ok(())
@@ -114,7 +125,9 @@ pub async fn replace_pinned(
 ///
 /// # Errors
 /// Those of the API server, also if the budget forbids it.
-pub async fn evict(operator: &Operator, key: &Key, pod: &Pod) -> Result<(), ApiError> {
+pub async fn evict(operator: &Operator, ending: &PodEnding<'_>) -> Result<(), ApiError> {
+    let (key, pod) = (&Key::of(ending.config), ending.pod);
+    let events = ending.events(Means::Eviction, Timestamp::now());
     let eviction = json!({
         "apiVersion": "policy/v1", "kind": "Eviction",
         "metadata": {"name": pod.name, "namespace": key.namespace},
@@ -132,7 +145,9 @@ pub async fn evict(operator: &Operator, key: &Key, pod: &Pod) -> Result<(), ApiE
         // An eviction that is given up halfway marks its pod as leaving, and leaves it running.
         let client = operator.client.clone();
         let sent = tokio::spawn(timeout(EVICTION_LIMIT, async move {
-            client.request::<Value>(request).await
+            client.request::<Value>(request).await?;
+            tokio::spawn(announce(client, events));
+            Ok(())
         }));
         let answer = sent
             .await
@@ -144,4 +159,20 @@ pub async fn evict(operator: &Operator, key: &Key, pod: &Pod) -> Result<(), ApiE
     call(|| format!("evict Pod {}", pod.name), request).await?;
     tracing::info!(config = %key, pod = pod.name, "evicted a pod that stays broken after a verdict");
     Ok(())
+}
+
+/// Emits the events about a pod that has ended. No later run could repeat them, so they are sent
+/// even if this run is given up.
+async fn announce(client: Client, events: Vec<Event>) {
+    for event in events {
+        let api = Api::namespaced(client.clone(), &event.namespace().unwrap_or_default());
+        let params = PostParams::default();
+        let created = call(|| "create an Event".to_owned(), api.create(&params, &event)).await;
+        // The event exists if the same pod was ended before.
+        if let Err(error) = created
+            && error.code() != Some(409)
+        {
+            tracing::warn!(%error, "the event about an ended pod is missing");
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! The plan for a protected workload: its stamp, its wait, and the pods to end.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use quorate_crds::{RestartState, RestartStatus, WorkloadKind, names};
 
@@ -9,7 +9,7 @@ use super::{
         batch,
         first_copies::Delay,
         halt,
-        replace::{Peers, Replacement},
+        replace::{Ending, Peers, Replacement},
         rotation::ServingPods,
         stamp::{Restart, Stamp},
         strays::Strays,
@@ -58,6 +58,8 @@ pub struct Plan {
     pub delete: Vec<Pod>,
     /// The pods to evict, within their budget.
     pub evict: Vec<Pod>,
+    /// Why each of those pods is ended, by its uid.
+    endings: BTreeMap<String, Ending>,
     /// The attempts to replace strays, once those pods have ended; `None` if there is no stray.
     pub attempts: Option<Attempts>,
     /// Whether the workload gets its first copies as soon as it has a turn.
@@ -135,14 +137,22 @@ impl Plan {
             ([stuck, for_secrets, stray].into_iter().flatten())
                 .partition(|pod| pod.ready || lacks_stamp(facts, pod));
         let may_evict = earlier.has_reported_failure || halt::standing(head, inputs).is_none();
-        let evict = halt::pods_to_evict(&sides, head, inputs).into_iter();
+        let of_release = halt::pods_to_evict(&sides, head, inputs);
+        let shut_out = halt::pods_to_free(head, inputs);
+        let endings = endings([
+            (Ending::LacksCopies, stray.as_slice()),
+            (Ending::LacksSecret, for_secrets.as_slice()),
+            (Ending::Outdated, stuck.as_slice()),
+            (Ending::WasShutOut, &shut_out),
+            (Ending::FailedRelease, &of_release),
+        ]);
         Self {
+            endings,
             current_revision: current_revision(facts)
                 .filter(|_| replacement.remakes_a_member_for_ever()),
-            delete: (failing.into_iter().chain(halt::pods_to_free(head, inputs)))
-                .cloned()
-                .collect(),
-            evict: evict
+            delete: (failing.into_iter().chain(shut_out)).cloned().collect(),
+            evict: of_release
+                .into_iter()
                 .filter(|_| may_evict)
                 .chain(outdated)
                 .cloned()
@@ -169,12 +179,30 @@ impl Plan {
             || !self.evict.is_empty()
     }
 
+    /// Why it deletes or evicts this pod.
+    #[must_use]
+    pub fn ending_of(&self, pod: &Pod) -> Ending {
+        self.endings
+            .get(&pod.uid)
+            .copied()
+            .unwrap_or(Ending::Outdated)
+    }
+
     /// The stamp to write now.
     #[must_use]
     pub fn due_stamp(&self) -> Option<&str> {
         let due = self.stamp.as_ref().filter(|stamp| stamp.due_in.is_zero());
         due.map(|stamp| stamp.value.as_str())
     }
+}
+
+/// Why each of these pods is ended. The last reason for a pod counts.
+fn endings(all: [(Ending, &[&Pod]); 5]) -> BTreeMap<String, Ending> {
+    let mut endings = BTreeMap::new();
+    for (ending, pods) in all {
+        endings.extend(pods.iter().map(|pod| (pod.uid.clone(), ending)));
+    }
+    endings
 }
 
 /// A Deployment passes `minReadySeconds` on to the ReplicaSet of its present template, which keeps

@@ -136,6 +136,7 @@ pub fn rollout_events(
         let (note, _) = account::taken_back(config, account, (head, entry));
         events.push(Draft::warning(entry.revision, "RolledBack", &note).build(config, now));
     }
+    events.extend(super::returns::event(config, head, now));
     let Some(active) = rollout else {
         return events;
     };

@@ -4,6 +4,7 @@ pub mod account;
 mod compat;
 mod conditions;
 mod delivery;
+mod endings;
 mod events;
 mod findings;
 mod gates;
@@ -16,6 +17,7 @@ mod pods;
 mod protection;
 mod releases;
 mod restart_limits;
+mod returns;
 mod rollbacks;
 mod run;
 mod sources;
@@ -43,6 +45,7 @@ use crate::{
 
 pub use conditions::{ConditionSet, conditions, run_failed};
 pub use delivery::DeliveryInputs;
+pub use endings::{Means, PodEnding};
 pub use events::{
     access_warning, archive_warning, condition_warning, health_warning, layer_warnings,
     publication_events, restart_events, reword, rollout_events, volume_refresh_warning,
@@ -59,6 +62,7 @@ pub use protection::{
 };
 pub use releases::with_releases;
 pub use restart_limits::restart_limits;
+pub use returns::RETURNED;
 pub use run::RunState;
 pub use sources::{
     LackingSource, lacking_sources, outdating_sources, short_deadline, trial_warnings,
@@ -218,6 +222,7 @@ pub fn new_status(
             status.rolled_back =
                 (rolled_back.as_ref().filter(|_| is_final)).map(|entry| entry.revision);
             status.superseded = *superseded;
+            status.returned = returns::status(head).map(Box::new);
             let baking_since = snapshot
                 .baking_since()
                 .filter(|_| !head.is_pinned(&config.spec));

@@ -26,6 +26,23 @@ use crate::{
     observed::{Availability, Pod, Succession, Template},
 };
 
+/// Why the operator ends a pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// A rollback has not healed the pod.
+    StaysBroken,
+    /// The pod would serve although its release has failed.
+    FailedRelease,
+    /// The pod is down on an earlier template, or on sources that were rejected.
+    Outdated,
+    /// The pod lacks a Secret that was rotated during a halt.
+    LacksSecret,
+    /// The pod has missed its copies.
+    LacksCopies,
+    /// The halt that has kept the pod from running is over.
+    WasShutOut,
+}
+
 /// The pods of one workload.
 pub struct Peers<'a> {
     /// The pods, with those that are being deleted.

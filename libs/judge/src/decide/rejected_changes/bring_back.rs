@@ -1,7 +1,7 @@
 //! Gives a rejected change another try.
 
 use jiff::Timestamp;
-use quorate_crds::{ContentStanding, RejectedContent, ReturnReason, RolledBack};
+use quorate_crds::{ContentStanding, RejectedContent, ReturnReason, Returned, RolledBack};
 
 use super::{RejectedChanges, ReturnRule, is_secret, latest_withheld, may_return, of_revision};
 
@@ -24,7 +24,19 @@ impl RejectedChanges<'_> {
         if !may_return(self.state, rollback, reason) {
             return false;
         }
-        if reason == ReturnReason::OldContentFails && self.release_secrets_first() {
+        let are_secrets_first =
+            reason == ReturnReason::OldContentFails && self.release_secrets_first();
+        self.state.health.returned = Some(Returned {
+            revision: rollback.revision,
+            reason: if are_secrets_first {
+                ReturnReason::SecretsFirst
+            } else {
+                reason
+            },
+            at: comeback.at,
+            after: self.state.highest,
+        });
+        if are_secrets_first {
             return true;
         }
         self.forget_last();

@@ -16,6 +16,7 @@ impl RejectedChanges<'_> {
     pub fn forget_reverted(&mut self) {
         self.forget_last();
         self.forget_sources();
+        self.state.health.returned = None;
         (self.state.health.rejected).retain(|rejected| rejected.standing.has_returned());
     }
 
@@ -32,6 +33,11 @@ impl RejectedChanges<'_> {
         }
         let all = &mut self.state.health.rejected;
         all.retain(|rejected| rejected.rollback.hash != hash || rejected.standing.has_returned());
+        // A return may concern only a part of some content, which then has no record. So the first
+        // trial after a return always counts as its try.
+        let has_returned = self.state.rejected(hash).is_some();
+        let highest = self.state.highest;
+        (self.state.health.returned).take_if(|last| !has_returned && highest > last.after + 1);
     }
 
     /// The same for content that is published at once. The last rollback stays in force if the

@@ -13,6 +13,7 @@ impl RejectedChanges<'_> {
     pub fn reject(&mut self, rollback: RolledBack, record: RejectedContent) {
         self.insert(record);
         self.state.rolled_back = Some(rollback);
+        self.state.health.returned = None;
     }
 
     /// Makes an earlier rollback count again, because its content is desired again.

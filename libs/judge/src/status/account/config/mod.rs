@@ -307,6 +307,7 @@ impl Facts<'_> {
             && rollout_of(spec).strategy != Strategy::Immediate
             && self.snapshot.active_rollout().is_none();
         let all = [
+            self.head().and_then(crate::status::returns::note),
             lacking,
             (spec.pin.is_some() && !is_about_pin).then(|| {
                 let unpin = self.command("unpin");

@@ -49,6 +49,7 @@ pub(super) fn of(
         && !facts.inputs.wants_no_pods()
         && !facts.head.rollout_state.proven.is_empty();
     let single = [
+        crate::status::returns::note(facts.head),
         without_rotated_secrets(facts),
         is_unattended_safe.then(|| {
             "the rollout stays halted, and a lost old pod is replaced by one of the old version"
