@@ -12,10 +12,8 @@
 use std::{sync::Arc, time::Duration};
 
 use kube::ResourceExt;
-use quorate_crds::{
-    DistributedConfig, RejectedContent, RejectedParts, RolloutControl,
-    head::{Head, hex},
-};
+use quorate_coordination::Random;
+use quorate_crds::{DistributedConfig, RejectedContent, RejectedParts, RolloutControl, head::Head};
 use quorate_resolve::{
     Problem, ProblemKind, Problems,
     inputs::{Input, Parts, StoredInputs},
@@ -473,8 +471,6 @@ fn partial(content: Desired) -> Desired {
 }
 
 fn new_salt() -> Option<String> {
-    let mut salt = [0; 16];
-    let random = rustls::crypto::ring::default_provider().secure_random;
-    random.fill(&mut salt).ok()?;
-    Some(hex(&salt))
+    let random = Random::from_system().ok()?;
+    Some(format!("{:016x}{:016x}", random.bits(), random.bits()))
 }
