@@ -50,8 +50,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, name: &str) -> Result {
         exit: Exit::InProgress,
         message: format!(
             "the operator has not tried the gates of {what} within {} s: see `kubectl quorate status \
-             {name}`, and whether `kubectl quorate check` finds a current operator",
-            PATIENCE.as_secs()
+             {name} -n {}`, and whether `kubectl quorate check` finds a current operator", PATIENCE.as_secs(), cluster.namespace
         ),
     })?;
     if gates.is_empty() {

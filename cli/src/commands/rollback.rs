@@ -173,7 +173,12 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
                 protected.command("rollback --to NUMBER"),
                 protected.command("history -o wide")
             ),
-            None => format!("`kubectl quorate rollback {name} --to REVISION`"),
+            None => format!("`kubectl quorate rollback {name} -n {namespace} --to REVISION`"),
+        };
+        let further = if has_other_content(&config) {
+            format!(", or go further back with {further}")
+        } else {
+            String::new()
         };
         target.printer.print_action(&ActionResult {
             namespace,
@@ -182,7 +187,7 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
             revision: Some(revision),
             message: format!(
                 "{namespace}/{name}: the last change is rolled back already, so nothing was \
-                 changed: correct {sources}, or go further back with {further}"
+                 changed: correct {sources}{further}"
             ),
         })?;
         return Ok(Exit::Ok);
@@ -214,13 +219,27 @@ fn unreceived_change(config: &DistributedConfig) -> Option<String> {
         .change
         .as_ref()
         .filter(|_| !config.spec.suspend)?;
-    matches!(change.outcome, ChangeOutcome::Held | ChangeOutcome::Waiting).then(|| {
-        format!(
-            "nothing was changed, because {} has reached no pod: revert it where it was made, or \
-             roll back the change before it with {}",
-            change.subject(),
-            subject.command("rollback")
-        )
+    if !matches!(change.outcome, ChangeOutcome::Held | ChangeOutcome::Waiting) {
+        return None;
+    }
+    let mut message = format!(
+        "nothing was changed, because {} has reached no pod: revert it where it was made",
+        change.subject()
+    );
+    if target_revision(config, None).is_ok() {
+        let rollback = subject.command("rollback");
+        message += &format!(", or roll back the change before it with {rollback}");
+    }
+    Some(message)
+}
+
+/// Whether the history has a revision whose content is neither published nor rolled back.
+fn has_other_content(config: &DistributedConfig) -> bool {
+    config.status.as_ref().is_some_and(|status| {
+        let is_other = |entry: &HistoryEntry| {
+            Some(&entry.hash) != status.hash.as_ref() && Some(entry.revision) != status.rolled_back
+        };
+        status.history.iter().any(is_other)
     })
 }
 
@@ -241,8 +260,9 @@ pub(super) fn undo_intent(seen: &DistributedConfig) -> Result<Intent> {
         status.hash.unwrap_or_default()
     );
     let effect = format!(
-        "the last change is rolled back, and the next one is tried as usual; `kubectl quorate retry {}` brings it back",
-        seen.name_any()
+        "the last change is rolled back, and the next one is tried as usual; `kubectl quorate retry {} -n {}` brings it back",
+        seen.name_any(),
+        seen.namespace().unwrap_or_default()
     );
     let effect = account::commands::effect(seen, WorkloadAction::Undo, effect);
     Ok(Intent {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
+use kube::ResourceExt;
 use kube::{
     api::ListParams,
     runtime::watcher::{self, Event},
@@ -175,9 +176,16 @@ fn held_sources(config: &DistributedConfig) -> Option<String> {
         return None;
     }
     let waiting = config.status.as_ref()?.waiting_sources.join(", ");
+    let target = format!(
+        "{} -n {}",
+        config.name_any(),
+        config.namespace().unwrap_or_default()
+    );
     let remedy = match config.spec.pin {
-        Some(_) => "spec.pin holds the config: `kubectl quorate unpin` releases them",
-        None => "`kubectl quorate status` says why",
+        Some(_) => {
+            format!("spec.pin holds the config: `kubectl quorate unpin {target}` releases them")
+        }
+        None => format!("`kubectl quorate status {target}` says why"),
     };
     (!waiting.is_empty()).then(|| format!("the changes of {waiting} have reached no pod; {remedy}"))
 }

@@ -108,7 +108,8 @@ async fn require(
     let (what, argument) = (describe(cluster, workload), argument(workload));
     if requested_level(cluster, &read(cluster, workload).await?).await? == Level::Off {
         return Err(CliError::not_found(format!(
-            "{what} is not protected: `kubectl quorate protect {argument}` shows what that would do, and --apply does it"
+            "{what} is not protected: `kubectl quorate protect {argument} -n {}` shows what that would do, and --apply does it",
+            cluster.namespace
         )));
     }
     let support = Support::read(cluster).await?;

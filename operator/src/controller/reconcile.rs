@@ -234,6 +234,7 @@ async fn finish(
         .into_iter()
         .chain(next_volume_refresh)
         .chain(next_verdict)
+        .chain(told.recheck_after)
         .min())
 }
 

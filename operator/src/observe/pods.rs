@@ -43,6 +43,7 @@ use crate::{
         StepState, Store, VolumePod,
         health::Lifetime,
         protections::{Turn, is_generated},
+        target_of,
     },
 };
 
@@ -85,6 +86,7 @@ pub fn rollout_inputs(
             .is_some_and(|rules| rules.bake_time.is_some()),
         is_undone: (snapshot.head().zip(config.annotations().get(names::UNDO)))
             .is_some_and(|(head, undone)| *undone == format!("{}/{}", head.revision, head.hash)),
+        running_hook: protection.running_hook,
         peer_has_secret_since: protection.peer_has_secret_since,
     };
     let pinned = pinned
@@ -173,6 +175,7 @@ pub fn rollout_inputs(
         baking_since: step_state.baking_since,
         control: RolloutControl::from_annotations(config.annotations()),
         preliminary: None,
+        target: target_of(config),
         has_awaited_trial: false,
         was_pinned: config.status.as_ref().is_some_and(|status| {
             status.phase == Some(Phase::Pinned)
@@ -459,6 +462,9 @@ pub(super) fn read_pod(pod: &PodObject, steps: &[Step], now: Timestamp) -> Optio
     let mut health = health::read((&pod.metadata, &pod.spec, &status), now.as_second());
     health.readers = health::readers::read(&pod.metadata, &pod.spec, &status);
     health.endpoints = super::endpoints::read(&pod.metadata, &pod.spec);
+    if !status.is("Ready") {
+        health.node = pod.spec.node_name.as_deref().map(Box::from);
+    }
     let has_succeeded = health.lifetime == Lifetime::Succeeded;
     let ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
     // Kubelet evicts a pod without deleting it.

@@ -52,8 +52,16 @@ impl Reader<'_> {
                 .as_ref()
                 .filter(|_| is_by_argo);
             let jobs = Api::<Job>::namespaced(self.client.clone(), self.namespace);
-            let hooks = steps(&jobs, &ListParams::default(), |job| hook(job, application)).await;
-            releases.hooks = hooks.into_iter().map(|(_, step)| step).collect();
+            let named = |job: &Value| {
+                let (place, step) = hook(job, application)?;
+                Some((place, (step, job["metadata"]["name"].as_str()?.to_owned())))
+            };
+            for (_, (step, name)) in steps(&jobs, &ListParams::default(), named).await {
+                releases.hooks.push(step);
+                if step.stage == StepStage::Pending {
+                    releases.running_hook = Some(name);
+                }
+            }
         }
         releases
     }
@@ -89,11 +97,11 @@ impl Reader<'_> {
 }
 
 /// Lists objects as steps. `read` returns each with its place in their order.
-async fn steps<K: Resource + Clone>(
+async fn steps<K: Resource + Clone, S>(
     api: &Api<K>,
     params: &ListParams,
-    read: impl Fn(&Value) -> Option<(i64, Step)>,
-) -> Vec<(i64, Step)> {
+    read: impl Fn(&Value) -> Option<(i64, S)>,
+) -> Vec<(i64, S)> {
     let mut all = Vec::new();
     let listed = quorate_client::list(api, params, |raw| {
         all.extend(read(&serde_json::from_str(raw.json()).unwrap_or_default()));

@@ -343,7 +343,10 @@ impl Holder<'_> {
             .await;
         let protections = &self.operator.store.protections;
         // Before the peers are read, so that no news of theirs is missed.
-        protections.amend(&key, |known| known.waits_for_peer = true);
+        protections.amend(&key, |known| {
+            known.waits_for_peer = true;
+            known.running_hook.clone_from(&releases.running_hook);
+        });
         let peers = protections.peers_of(&key);
         let peers: Vec<_> = peers.iter().map(Option::as_deref).collect();
         let is_restless = pace.is_restless(&self.snapshot.log);

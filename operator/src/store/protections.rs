@@ -69,6 +69,8 @@ pub struct Protection {
     pub waits_for_peer: bool,
     /// Whether Helm still waits for a release that is halted.
     pub has_waiting_tool: bool,
+    /// The Job that a pending release runs as a hook.
+    pub running_hook: Option<String>,
     /// A digest of the objects that were last compared with the namespace's quotas.
     pub counted_for_quotas: Option<u64>,
     /// The Unix second since which another workload works with a Secret of the last rollback.

@@ -25,7 +25,7 @@ use crate::{
         pods::starts,
     },
     status::{Means, PodEnding},
-    store::{HeadSnapshot, Pod, TemplateKind},
+    store::{HeadSnapshot, TemplateKind},
 };
 
 /// How long an eviction may go on after its run was given up.

@@ -142,7 +142,8 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &ProtectArgs) -> 
         ));
     } else if coverage.changed && !printer.dry_run {
         note(&format!(
-            "{argument} annotated; `kubectl quorate watch {argument}` follows it"
+            "{argument} annotated; `kubectl quorate watch {argument} -n {}` follows it",
+            cluster.namespace
         ));
     }
     Ok(Exit::Ok)

@@ -116,6 +116,7 @@ fn inputs() -> RolloutInputs {
         relisted: true,
         published_is_assessed: false,
         preliminary: None,
+        target: "web -n shop".to_owned(),
         has_awaited_trial: false,
         was_pinned: false,
     }

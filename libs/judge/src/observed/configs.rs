@@ -73,3 +73,13 @@ pub fn key_of(config: &SourceRef) -> Key {
         name: config.name.clone(),
     }
 }
+
+/// A config or its workload, as commands take it: `deployment/web -n shop`.
+#[must_use]
+pub fn target_of(config: &DistributedConfig) -> String {
+    let Key { namespace, name } = Key::of(config);
+    match &config.spec.workload {
+        Some(of) => format!("{:?}/{} -n {namespace}", of.kind, of.name).to_lowercase(),
+        None => format!("{name} -n {namespace}"),
+    }
+}

@@ -45,6 +45,8 @@ pub struct PodHealth {
     pub is_backing_off: bool,
     /// Whether the pod is meant to end.
     pub lifetime: Lifetime,
+    /// The name of its node, while the pod is not ready.
+    pub node: Option<Box<str>>,
     /// The address at which gates ask the pod.
     pub address: Option<IpAddr>,
     /// What the pod offers to gates.

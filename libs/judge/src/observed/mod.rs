@@ -17,7 +17,7 @@ mod templates;
 mod versions;
 mod writes;
 
-pub use configs::{AccessStatus, Family, Withheld, WithheldReason, config_ref, key_of};
+pub use configs::{AccessStatus, Family, Withheld, WithheldReason, config_ref, key_of, target_of};
 pub use delivery::{Checks, Delivery, OutputPass};
 pub use gates::{Endpoints, GateError, GateResult, GateState, OldAnswers};
 pub use pods::{Pod, Reload, ReplicaReport};

@@ -11,7 +11,7 @@ use quorate_crds::{Cause, DistributedConfig, ObjectVersion, ProtectedWorkload, h
 use quorate_resolve::{
     Keys, SourceKind, SourceRef, Sources,
     shared::SharedRef,
-    workload::{Content, Found, Source, Use, copies},
+    workload::{Content, Found, Source, Use, copies, is_name},
 };
 
 use super::{LastWrite, Members, Published, Tool, config_ref};
@@ -291,6 +291,25 @@ pub struct SourceChange {
 }
 
 impl SourceChange {
+    /// The object that the text of [`Self::changed_by`] names.
+    #[must_use]
+    pub fn object_in(changed_by: &str) -> Option<SourceRef> {
+        let (_, object) = changed_by.strip_suffix(')')?.rsplit_once(" (")?;
+        let (kind, key) = object.split_once(' ')?;
+        let (namespace, name) = key.split_once('/')?;
+        let kind = match kind {
+            "ConfigMap" => SourceKind::ConfigMap,
+            "Secret" => SourceKind::Secret,
+            "DistributedConfig" => SourceKind::DistributedConfig,
+            _ => return None,
+        };
+        (is_name(namespace) && is_name(name)).then(|| SourceRef {
+            kind,
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+        })
+    }
+
     /// Its time and its tool.
     #[must_use]
     pub fn last_write(&self) -> LastWrite {

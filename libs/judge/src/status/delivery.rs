@@ -143,7 +143,7 @@ impl DeliveryInputs {
         });
         let held = restarts.iter().find(|restart| restart.outdated).map(|restart| {
             if is_protected {
-                let message = format!("{} is back on an earlier template, with the ConfigMaps and Secrets of that time, whose passwords may be outdated: that holds until a source changes, or until `kubectl rollout restart`", restart.workload);
+                let message = format!("{} is back on an earlier template, with the ConfigMaps and Secrets of that time, whose passwords may be outdated: that holds until a source changes, or until the workload is restarted", restart.workload);
                 return (Reason::RestartHeld, message);
             }
             let remedy = format!("set {}: \"{revision}\" in its pod template", names::pin(&name));

@@ -1,7 +1,8 @@
 //! Shows the last check of each gate.
 
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use quorate_crds::{DistributedConfig, Gate, GateStatus};
+use quorate_crds::{DistributedConfig, Gate, GateStatus, head::Head};
 
 use super::{MAX_NOTE_BYTES, truncated, whole_seconds};
 use crate::{
@@ -34,6 +35,21 @@ pub(super) fn statuses(
     let own = &rollout_of(&config.spec).gates;
     let all = inputs.map_or(own.into(), |inputs| with_implied(own, inputs));
     all.iter().filter_map(status).collect()
+}
+
+/// Whether a check is about the change that the status shows. A failed check that outlasted its
+/// change would seem to be about the next change, or about the files that the pods have kept.
+pub(super) fn is_current(check: &GateStatus, head: &Head) -> bool {
+    let state = &head.rollout_state;
+    let is_since = |start: Timestamp| check.checked_at.0.as_second() >= start.as_second();
+    match &state.rollout {
+        _ if check.message.is_none() => true,
+        Some(active) => is_since(active.since),
+        None if state.rolled_back.is_some() => true,
+        None => {
+            head.restored.is_none() && state.highest <= head.revision && is_since(head.decided_at)
+        }
+    }
 }
 
 /// Describes the last check of a gate.

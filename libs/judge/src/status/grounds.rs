@@ -7,6 +7,7 @@ use crate::{
     decide::{
         facts::{RolloutInputs, proofs, rollout_of},
         pods,
+        rollout::passed,
         verdict::implied_gates::with_implied,
     },
     observed::health::Readiness,
@@ -36,10 +37,14 @@ impl Grounds {
         let probes = readers.iter().map(|reader| reader.pod.health.probes);
         let readiness = probes.map(|probes| probes.readiness).min()?;
         let mut grounds = Self::default();
-        if inputs.control.force_promote == Some(head.revision) {
-            grounds
-                .judges
-                .push("a person, with `promote --force`".into());
+        if passed::was_skipped(&rollout, head, inputs) {
+            let is_forced = inputs.control.force_promote == Some(head.revision);
+            let command = if is_forced {
+                "promote --force"
+            } else {
+                "promote"
+            };
+            grounds.judges.push(format!("a person, with `{command}`"));
             return Some(grounds);
         }
         if rollout.health_gate().is_some() {

@@ -43,6 +43,8 @@ pub(super) struct Troubles {
     pub has_started: bool,
     /// The first descriptions without the errors of reload hooks, if any may have one.
     pub without_output: Option<String>,
+    /// The command that sends pods back to the published revision.
+    retry: String,
 }
 
 impl Troubles {
@@ -121,6 +123,7 @@ impl Troubles {
             all,
             has_started,
             without_output,
+            retry: inputs.command("retry"),
         }
     }
 
@@ -145,10 +148,10 @@ impl Troubles {
                 ", so the change is untried, and a new pod may fail on it. To have changes tried, \
                  {DELIVERY}"
             ),
-            Reason::FellBack => {
-                ": correct the change, or send the pods back to it with `kubectl quorate retry`"
-                    .into()
-            }
+            Reason::FellBack => format!(
+                ": correct the change, or send the pods back to it with {}",
+                self.retry
+            ),
             _ => String::new(),
         };
         Some((reason, message))

@@ -16,6 +16,7 @@ mod outputs;
 mod pods;
 mod protection;
 mod releases;
+mod requests;
 mod restart_limits;
 mod returns;
 mod rollbacks;
@@ -228,6 +229,7 @@ pub fn new_status(
                 .filter(|_| !head.is_pinned(&config.spec));
             status.baking_since = baking_since.map(|since| Time(whole_seconds(since)));
             status.gates = gates::statuses(config, &old.gates, inputs.rollout);
+            (status.gates).retain(|check| gates::is_current(check, head));
             status.candidate = rollout
                 .as_ref()
                 .map(|active| candidate_status(config, active, inputs));

@@ -138,7 +138,13 @@ pub fn trial_warnings(
     let gates = head
         .into_iter()
         .flat_map(|head| &head.rollout_state.health.failing_gates);
-    let blind = gates.map(|gate| format!("gate {gate} fails on the pods without any change, so it judges none until it passes: `kubectl quorate gates` shows why"));
+    let command = inputs.command("gates");
+    let blind = gates.map(|gate| {
+        format!(
+            "gate {gate} fails on the pods without any change, so it judges none until it passes: \
+             {command} shows why"
+        )
+    });
     let standbys =
         name_list((inputs.protected.standbys.iter()).map(|pinned| pinned.pod.name.as_str()));
     let standbys = (!standbys.is_empty()).then(|| format!("these pods are not ready, and count as standbys, because as many were not before the last change: {standbys}"));

@@ -355,6 +355,7 @@ impl Fleet {
             relisted: true,
             published_is_assessed: false,
             preliminary: None,
+            target: "web -n shop".to_owned(),
             has_awaited_trial: false,
             was_pinned: false,
             pods,

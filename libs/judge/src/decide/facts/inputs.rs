@@ -143,6 +143,8 @@ pub struct ProtectedFacts {
     pub has_own_bake_time: bool,
     /// Whether a person has asked to roll the published revision back.
     pub is_undone: bool,
+    /// The Job that a pending release of the workload runs as a hook.
+    pub running_hook: Option<String>,
     /// The Unix second since which another workload works with a Secret of the last rollback.
     pub peer_has_secret_since: Option<i64>,
 }
@@ -213,6 +215,8 @@ pub struct RolloutInputs {
     pub control: RolloutControl,
     /// Whether the status shows the present pin as carried out.
     pub was_pinned: bool,
+    /// The config or its workload, as commands take it: `deployment/web -n shop`.
+    pub target: String,
     /// The author of the last change to the config or its sources.
     pub changed_by: Option<String>,
     /// The term of this operator's leadership; 0 without leader election.
@@ -234,6 +238,12 @@ pub struct RolloutInputs {
 }
 
 impl RolloutInputs {
+    /// A command of the plugin for this config, as people can paste it.
+    #[must_use]
+    pub fn command(&self, verb: &str) -> String {
+        format!("`kubectl quorate {verb} {}`", self.target)
+    }
+
     /// Whether a protected workload serves while one pod tries other content; `None` without one.
     #[must_use]
     pub fn can_spare_a_pod(&self) -> Option<bool> {

@@ -155,6 +155,12 @@ pub struct Progress {
     pub steps: Option<usize>,
     /// When the step's bake time began.
     pub baking_since: Option<Timestamp>,
+    /// The Unix second at which the bake time ends, once that is known.
+    pub bake_ends_at: Option<i64>,
+    /// The name of a pod whose report is awaited.
+    pub awaited_pod: Option<String>,
+    /// Whether a gate has yet to pass, although the bake time is over and the pods are ready.
+    pub awaits_gate: bool,
     /// The gates that are due to be checked.
     pub gates_due: Vec<String>,
     /// Whether the rollout is at a pause step.

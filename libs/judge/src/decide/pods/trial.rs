@@ -536,9 +536,8 @@ impl<'a> Finding<'a> {
         };
         let unwitnessed = || {
             let text = "held, since its pods were unhealthy before it";
-            let remedy = "`kubectl quorate undo` rolls the change back, and `promote --force` gives it to all pods untried";
-            let text = about(Evidence::Excused, text)?;
-            (self.with(Evidence::Sound).next().is_none()).then(|| format!("{text}; {remedy}"))
+            let has_no_witness = self.with(Evidence::Sound).next().is_none();
+            about(Evidence::Excused, text).filter(|_| has_no_witness)
         };
         about(Evidence::Shared, "failed like the pods without it")
             .or_else(|| about(Evidence::Suspect, "not ready"))

@@ -131,8 +131,12 @@ impl<'a> Victims<'a> {
     #[must_use]
     pub fn obstacle(self) -> Option<String> {
         let names = name_list(self.awaited().map(|pod| pod.name.as_str()));
-        (!names.is_empty() && !self.are_most_pods_down()).then(|| { format!( "held, since pods have not recovered from the last rollback: {names}; delete those that \
-                 stay broken, or go on with `kubectl quorate promote`"
+        let is_held = !names.is_empty() && !self.are_most_pods_down();
+        is_held.then(|| {
+            let promote = self.inputs.command("promote");
+            format!(
+                "held, since pods have not recovered from the last rollback: {names}; delete those \
+                 that stay broken, or go on with {promote}"
             )
         })
     }

@@ -149,7 +149,12 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     };
     Some(Decision {
         action,
-        progress: Some(progress(gates, waits, has_successor)),
+        progress: Some(Progress {
+            bake_ends_at: waits
+                .is_none()
+                .then(|| since.as_second().saturating_add_unsigned(seconds)),
+            ..progress(gates, waits, has_successor)
+        }),
         problems: context.desired.as_ref().err().cloned(),
     })
 }
@@ -233,6 +238,7 @@ fn progress(gates: GateResults, waits: Option<String>, has_successor: bool) -> P
     }
     Progress {
         message,
+        awaits_gate: gates.awaits_gate(),
         gates_due: gates.due,
         recheck_after: Some(gates.recheck_after),
         ..Progress::default()

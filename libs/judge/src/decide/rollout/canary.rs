@@ -53,14 +53,16 @@ struct Tally<'a> {
     applied: Vec<&'a Pod>,
     rejected: Vec<&'a ReplicaReport>,
     /// Pods that did not report in time and are ignored.
-    silent: usize,
+    silent: Vec<&'a Pod>,
+    /// How many of the pods that reject the candidate are no longer canary pods.
+    former: usize,
     waiting: Vec<&'a Pod>,
 }
 
 impl Tally<'_> {
     /// The verdict when more than `allowed` pods reject the candidate.
     fn refusal(&self, allowed: usize) -> Verdict {
-        let (rejected, total) = (self.rejected.len(), self.selected);
+        let (rejected, total) = (self.rejected.len(), self.selected + self.former);
         let reasons = rejection_reasons(self.rejected.iter().copied());
         let by_check = |report: &&ReplicaReport| report.reload.refused_by == Some(Refuser::Check);
         Verdict {
@@ -76,7 +78,7 @@ impl Tally<'_> {
     }
 
     fn has_applied(&self) -> bool {
-        self.waiting.is_empty() && !self.applied.is_empty() && self.silent * 2 < self.selected
+        self.waiting.is_empty() && !self.applied.is_empty() && self.silent.len() * 2 < self.selected
     }
 }
 
@@ -86,7 +88,8 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
         selected: 0,
         applied: Vec::new(),
         rejected: Vec::new(),
-        silent: 0,
+        silent: Vec::new(),
+        former: 0,
         waiting: Vec::new(),
     };
     let timed_out = inputs.seconds_since(active.since) >= Times::REPORT_TIMEOUT;
@@ -104,10 +107,12 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
         let is_stuck = state == Some(ReplicaState::Rejected)
             && replica.reload.has_hook_worked
             && victims.is_some_and(|victims| victims.has(pod));
-        if state == Some(ReplicaState::Rejected) && !is_stuck {
+        let rejects = state == Some(ReplicaState::Rejected) && !is_stuck;
+        if rejects {
             tally.rejected.push(replica);
         }
         if !active.selects(&pod.uid, replica.created_at) || replica.is_stale() {
+            tally.former += usize::from(rejects);
             continue;
         }
         tally.selected += 1;
@@ -115,7 +120,7 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
             Some(ReplicaState::Applied) => tally.applied.push(pod),
             Some(ReplicaState::Rejected) if is_stuck => tally.waiting.push(pod),
             Some(ReplicaState::Rejected) => {}
-            _ if timed_out && replica.reload.revision.is_none() => tally.silent += 1,
+            _ if timed_out && replica.reload.revision.is_none() => tally.silent.push(pod),
             _ => tally.waiting.push(pod),
         }
     }
@@ -489,7 +494,7 @@ impl RunningStep<'_> {
 
     /// Waits until all canary pods applied the candidate.
     fn wait_for_pods(&self, mut progress: Progress) -> Evaluation {
-        let (counts, ignored) = (self.counts(), self.tally.silent);
+        let (counts, ignored) = (self.counts(), self.tally.silent.len());
         let describe = |pod: &&Pod| match self.inputs.replicas.get(&pod.uid) {
             Some(report) if report.reload.revision.is_some() => {
                 let why = report.reload.error.as_deref().unwrap_or("still reloading");
@@ -514,6 +519,8 @@ impl RunningStep<'_> {
             );
         }
         progress.is_held = self.aftermath.is_some();
+        let awaited = self.tally.waiting.iter().chain(&self.tally.silent);
+        progress.awaited_pod = awaited.map(|pod| &pod.name).min().cloned();
         progress.message = if let Some(aftermath) = &self.aftermath {
             format!("{counts}; {aftermath}")
         } else if waiting.is_empty() {
@@ -550,6 +557,8 @@ impl RunningStep<'_> {
             }
         }
         let (counts, unmet) = (self.counts(), gates.unmet.join("; "));
+        progress.bake_ends_at = Some(since.as_second().saturating_add_unsigned(self.bake));
+        progress.awaits_gate = gates.awaits_gate();
         progress.gates_due = gates.due;
         progress.recheck_after = Some(gates.recheck_after);
         let shared = self.inputs.gates.iter().find(|(_, gate)| gate.is_shared());
@@ -602,7 +611,7 @@ impl RunningStep<'_> {
         progress.awaits_resume =
             self.inputs.control.resume != Some((self.active.proposal.revision, self.index + 1));
         if progress.awaits_resume {
-            unmet.insert(0, "waiting for `kubectl quorate resume`".into());
+            unmet.insert(0, format!("waiting for {}", self.inputs.command("resume")));
         } else if unmet.is_empty() {
             return self.complete(progress);
         }

@@ -36,6 +36,14 @@ pub fn was_cut_short(head: &Head) -> bool {
     (head.rollout_state.health.cure).is_some_and(|cure| cure.revision == head.revision)
 }
 
+/// Whether a person has ended the trial of the published revision before its time.
+#[must_use]
+pub fn was_skipped(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
+    let has_skipped_steps =
+        rollout.strategy == Strategy::Canary && inputs.control.promote == Some(head.revision);
+    has_skipped_steps || inputs.control.force_promote == Some(head.revision)
+}
+
 /// Whether the evidence ends the open trial of the published revision.
 #[must_use]
 pub fn passes(spec: &DistributedConfigSpec, head: &Head, inputs: &RolloutInputs) -> bool {

@@ -165,6 +165,7 @@ pub(super) fn evaluate(
         accepted,
         rejected,
         message,
+        awaited_pod: votes.silent.iter().min().map(|pod| (*pod).to_owned()),
         recheck_after: Some(remaining.max(1)),
         ..Progress::default()
     };

@@ -41,6 +41,8 @@ pub struct Releases {
     pub helm: Vec<Step>,
     /// The hooks that may come before the workload, oldest first.
     pub hooks: Vec<Step>,
+    /// The name of the newest hook that is running.
+    pub running_hook: Option<String>,
     /// Whether the config belongs to the Helm release, which then waits for the restart.
     pub wait_for_config: bool,
 }

@@ -35,6 +35,8 @@ pub struct GateResults {
     pub unmet: Vec<String>,
     /// Whether a gate waits for pods to become ready.
     pub has_unready_pods: bool,
+    /// Whether a gate other than `podsReady` has not passed yet.
+    pub has_unmet_check: bool,
     /// The names of the gates to check now.
     pub due: Vec<String>,
     /// The rest of the bake time, in seconds.
@@ -44,6 +46,12 @@ pub struct GateResults {
 }
 
 impl GateResults {
+    /// Whether a gate that asks somebody keeps the change waiting after its bake time.
+    #[must_use]
+    pub const fn awaits_gate(&self) -> bool {
+        self.remaining == 0 && self.has_unmet_check && !self.has_unready_pods
+    }
+
     /// Adds what the health of the pods says, as the result of this `podsReady` gate.
     pub fn add_health(&mut self, gate: &Gate, finding: &Finding<'_>) {
         let name = format!("gate {}", gate.name);
@@ -90,6 +98,7 @@ impl Bake<'_> {
                     .flatten()
                     .or_else(|| self.evaluate_external(gate, inputs, &mut results))
             };
+            results.has_unmet_check |= unmet.is_some() && gate.pods_ready.is_none();
             results
                 .unmet
                 .extend(unmet.map(|reason| format!("gate {}: {reason}", gate.name)));

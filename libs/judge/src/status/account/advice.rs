@@ -1,13 +1,14 @@
 //! Words the next step for a config or a protected workload.
 
 use quorate_crds::{
-    ContentStanding, DistributedConfig, RollbackCause, RolledBack, WorkloadAction, WorkloadChange,
-    WorkloadRef, head::Head, names,
+    ChangedSource, ContentStanding, DistributedConfig, RollbackCause, RolledBack, WorkloadAction,
+    WorkloadChange, WorkloadRef, head::Head, names,
 };
 
 use crate::{
     Key,
     decide::facts::{Traits, words::name_list},
+    observed::target_of,
     status::{health::DELIVERY, unstarted::way_to_start},
 };
 
@@ -103,6 +104,20 @@ pub(super) enum Advice {
     ReadSidecarLog(String),
     /// This pod, or else the events, show the cause, which need not be the change.
     Inspect(Option<String>),
+    /// The canary pods cannot judge the change. This pod shows why.
+    InspectHeld(Option<String>),
+    /// This pod is late, and is not ready.
+    AwaitReadiness(String),
+    /// This pod is ready, and late to take the files or to report on them.
+    AwaitReport(String),
+    /// This pod is late to end.
+    AwaitEnd(String),
+    /// A pod is late because its node does not answer.
+    AwaitNode { pod: String, node: String },
+    /// A release is late to reach the workload. It runs this Job as a hook, if that is known.
+    AwaitRelease(Option<String>),
+    /// This config has yet to publish or to try what the change needs.
+    AwaitConfig(Key),
     /// The operator cannot check the pods.
     CheckInstallation,
 }
@@ -121,22 +136,37 @@ pub(super) struct Terms<'a> {
 impl<'a> Terms<'a> {
     /// The terms for a config, and for the change that its state is about.
     pub fn of(config: &'a DistributedConfig, change: Option<&WorkloadChange>) -> Self {
-        let Key { namespace, name } = Key::of(config);
+        let target = target_of(config);
         let sources = change.map(|change| {
-            let mut all: Vec<_> = change.sources.iter().map(|of| of.name.as_str()).collect();
+            let mut all: Vec<_> = change
+                .sources
+                .iter()
+                .flat_map(editable)
+                .map(String::as_str)
+                .collect();
             all.dedup();
             name_list(all.into_iter())
         });
         Self {
             config,
-            target: format!("{name} -n {namespace}"),
+            way_back: format!("run `kubectl quorate undo {target}`"),
+            target,
             sources,
-            way_back: format!("run `kubectl quorate undo {name} -n {namespace}`"),
         }
     }
 
     pub fn command(&self, verb: &str) -> String {
         format!("`kubectl quorate {verb} {}`", self.target)
+    }
+}
+
+/// The objects that a person must edit to correct a source. A shared config has no values of its own,
+/// unless its layers are inline.
+fn editable(source: &ChangedSource) -> &[String] {
+    if source.origins.is_empty() {
+        std::slice::from_ref(&source.name)
+    } else {
+        &source.origins
     }
 }
 
@@ -286,6 +316,34 @@ impl Advice {
                 format!("find the cause with `kubectl describe pod {pod} -n {namespace}`")
             }
             Self::Inspect(None) => format!("find the cause with `kubectl events -n {namespace}`"),
+            Self::InspectHeld(pod) => format!(
+                "{}, roll the change back with {undo}, or give it to all pods untried with {}",
+                Self::Inspect(pod.clone()).next_step(terms),
+                terms.command("promote --force")
+            ),
+            Self::AwaitReadiness(pod) => format!(
+                "find out why pod {pod} is not ready with `kubectl describe pod {pod} -n {namespace}`"
+            ),
+            Self::AwaitReport(pod) => format!(
+                "find out why pod {pod} has not taken the files with `kubectl logs {pod} -n \
+                 {namespace} --all-containers`"
+            ),
+            Self::AwaitEnd(pod) => format!(
+                "find out why pod {pod} has not ended with `kubectl describe pod {pod} -n {namespace}`"
+            ),
+            Self::AwaitNode { pod, node } => format!(
+                "find out why node {node} of pod {pod} does not answer with `kubectl describe node {node}`"
+            ),
+            Self::AwaitRelease(Some(job)) => format!(
+                "find out why Job {job} has not finished with `kubectl describe job {job} -n {namespace}`"
+            ),
+            Self::AwaitRelease(None) => format!(
+                "find out what the release waits for with `kubectl get jobs,pods -n {namespace}`"
+            ),
+            Self::AwaitConfig(other) => format!(
+                "see how far {other} has come with `kubectl quorate status {} -n {}`",
+                other.name, other.namespace
+            ),
             Self::CheckInstallation => "look at the pods yourself, and at Quorate's installation \
                 with `kubectl quorate check`"
                 .into(),

@@ -4,7 +4,7 @@
 //!    and in what counts as one change.
 //! 2. The same module continues the `history`, and describes the `pods`.
 //! 3. `Builder` derives the summary, the cause and the message of the conditions from the reading,
-//!    and `advice` words its next step.
+//!    and `advice` words its next step. `waits` finds one for a wait that is late.
 //!
 //! Guarantees that no text has the value of a variable, an argument or a key, or any output of a
 //! container. No decision reads this status.
@@ -17,7 +17,10 @@ mod pods;
 mod reading;
 #[cfg(test)]
 mod tests;
+mod waits;
 pub mod workload;
+
+use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -32,13 +35,17 @@ use sha2::{Digest, Sha256};
 use self::{
     advice::{Advice, Terms},
     reading::{About, Detail, Reading},
+    waits::Wait,
 };
 pub use self::{
     events::{occasion, pin_warning, routine_note, state_event, taken_back},
     history::changed_source,
 };
-use super::{ConditionSet, MAX_MESSAGE_BYTES, shown_account, truncated, whole_seconds};
-use crate::{Reason, decide::facts::RolloutInputs};
+use super::{ConditionSet, MAX_MESSAGE_BYTES, requests, shown_account, truncated, whole_seconds};
+use crate::{
+    Reason,
+    decide::facts::{RolloutInputs, Times},
+};
 
 /// The limit for a cause or a note, in bytes.
 const MAX_TEXT_BYTES: usize = 600;
@@ -52,6 +59,8 @@ pub struct Told {
     pub conditions: ConditionSet,
     /// What a chat gets in place of a message that may quote the output of a check or a hook.
     pub without_output: Option<String>,
+    /// The time after which the status is outdated, even if nothing happens.
+    pub recheck_after: Option<Duration>,
 }
 
 /// Derives from a state the parts of the status that all configs and workloads have in common.
@@ -96,6 +105,21 @@ impl Builder<'_> {
         (is_shown && is_ahead).then(|| Time(whole_seconds(due)))
     }
 
+    /// Completes a status whose pods are known: with the next step of a wait that is late, and with
+    /// the failure of requests.
+    fn finish_with_pods(&self, mut account: Account, head: Option<&Head>, wait: &Wait<'_>) -> Told {
+        let until_late = wait.advise(&mut account, &Terms::of(self.config, None));
+        let failure = head.and_then(|head| requests::failure(self.config, head, wait.inputs));
+        let failure = failure.filter(|_| account.ready_pods() > 0);
+        account.serving += failure.as_deref().unwrap_or_default();
+        let until_outdated =
+            failure.map(|_| Duration::from_secs(Times::STILL_DOWN.cast_unsigned()));
+        Told {
+            recheck_after: until_late.into_iter().chain(until_outdated).min(),
+            ..self.finish(account)
+        }
+    }
+
     /// Adds the summary and the conditions to a status that has all its details.
     fn finish(&self, mut account: Account) -> Told {
         let (summary, outcome) = self.words(&account);
@@ -123,6 +147,7 @@ impl Builder<'_> {
             account,
             conditions,
             without_output,
+            recheck_after: None,
         }
     }
 

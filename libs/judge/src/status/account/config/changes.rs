@@ -13,7 +13,10 @@ use quorate_resolve::difference::ChangedKeys;
 use super::{Facts, edit, outputs, readers::witness};
 use crate::{
     Reason,
-    decide::facts::RolloutInputs,
+    decide::{
+        facts::{RolloutInputs, rollout_of},
+        rollout::passed,
+    },
     status::account::{
         About, Reading,
         history::{conclude, revision_of, roll_back},
@@ -254,7 +257,9 @@ fn of_published(
         _ if facts.is_baking() => Outcome::Trying,
         (_, settled @ (Outcome::Passed | Outcome::Promoted))
         | (None, settled @ Outcome::Failed) => settled,
-        _ if facts.inputs.control.force_promote == Some(head.revision) => Outcome::Promoted,
+        _ if passed::was_skipped(&rollout_of(&facts.config.spec), head, facts.inputs) => {
+            Outcome::Promoted
+        }
         (Some(State::Stable), _) if outputs::have_passed(facts) => Outcome::Passed,
         (_, Outcome::Untried) => Outcome::Untried,
         (Some(State::Waiting | State::Trying), _) => Outcome::Trying,

@@ -76,8 +76,8 @@ pub(super) fn describe(
         .into_iter()
         .map(|((source, layer), keys)| ChangedSource {
             name: name(&source, &key),
+            origins: objects_behind(facts, &source, lacking),
             layer,
-            origins: Vec::new(),
             keys: first_keys(&keys),
         });
     waiting(
@@ -85,6 +85,30 @@ pub(super) fn describe(
         write.map(|write| write.tool.to_string()),
         sources.take(MAX_NAMES).collect(),
     )
+}
+
+/// The objects that were edited behind a shared config, however many configs lie between. An earlier
+/// edit that the pods still lack may be the one to correct, so its objects stay.
+fn objects_behind(
+    facts: &Facts<'_>,
+    shared: &SourceRef,
+    lacking: Option<&WorkloadChange>,
+) -> Vec<String> {
+    let key = Key::of(facts.config);
+    let published = facts.written.sources.publications.get(shared);
+    let changed_by = published.and_then(|published| published.content.head.changed_by.as_deref());
+    let Some(edited) = changed_by.and_then(SourceChange::object_in) else {
+        return Vec::new();
+    };
+    let mut objects = vec![name(&edited, &key)];
+    let earlier = lacking.into_iter().flat_map(|change| &change.sources);
+    let same = earlier.filter(|source| source.name == name(shared, &key));
+    for object in same.flat_map(|source| &source.origins) {
+        if !objects.contains(object) && objects.len() < MAX_NAMES {
+            objects.push(object.clone());
+        }
+    }
+    objects
 }
 
 fn first_keys(keys: &BTreeSet<String>) -> Vec<String> {

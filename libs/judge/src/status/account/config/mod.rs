@@ -23,7 +23,7 @@ use quorate_resolve::{Problems, difference::ChangedKeys};
 pub use self::changes::with_rollback;
 use self::{changes::Changes, readers::Readers};
 use super::{
-    About, Advice, Builder, Detail, MAX_TEXT_BYTES, PinnedSources, Reading, Terms, Told,
+    About, Advice, Builder, Detail, MAX_TEXT_BYTES, PinnedSources, Reading, Terms, Told, Wait,
     advice::{after_rollback, fitting},
     history::revision_of,
 };
@@ -141,7 +141,7 @@ impl Facts<'_> {
             .filter(|_| self.conditions.reason != Reason::RolloutProgressing)
             .and_then(|head| releases::next_step(self.config, head, self.inputs));
         let next = of_release.or(next);
-        builder.finish(Account {
+        let account = Account {
             serving: outputs::serving(self, readers.len())
                 .unwrap_or_else(|| readers.serving(&reading)),
             next,
@@ -163,7 +163,37 @@ impl Facts<'_> {
             users: users::count(self).map(Box::new),
             uses: uses::files(self, &reading, &readers),
             ..builder.begin(subject)
-        })
+        };
+        builder.finish_with_pods(account, self.head(), &self.wait(&reading, &readers))
+    }
+
+    /// What the state waits for, if it is a wait.
+    fn wait<'w>(&'w self, reading: &Reading, readers: &'w Readers<'_>) -> Wait<'w> {
+        let progress = self.progress.filter(|_| reading.about == About::Tried);
+        let step_began = (self.snapshot.active_rollout()).map(|active| active.since.as_second());
+        let reports_end =
+            (self.head()).map(|head| head.decided_at.as_second() + i64::from(head.report_window));
+        let bake_ends_at = progress.and_then(|progress| progress.bake_ends_at);
+        let reader = match progress {
+            Some(progress) => (self.inputs.pods.iter())
+                .find(|pod| progress.awaited_pod.as_ref() == Some(&pod.name)),
+            None if reading.about == About::Current => readers.first_behind(),
+            None => None,
+        };
+        let other = if reading.about == About::Lacking && self.findings.awaits_other_config {
+            uses::first_awaited(self).map(Advice::AwaitConfig)
+        } else {
+            progress
+                .is_some_and(|of| of.awaits_gate)
+                .then_some(Advice::AskGates)
+        };
+        Wait {
+            inputs: self.inputs,
+            timer: step_began.max(reports_end).max(bake_ends_at),
+            restarts: &self.delivery.delivery.restarts,
+            reader,
+            other,
+        }
     }
 
     fn command(&self, verb: &str) -> String {

@@ -91,6 +91,25 @@ impl<'a> Readers<'a> {
         self.behind().next().is_none()
     }
 
+    /// The first pod with a sidecar that does not run the published files.
+    pub fn first_behind(&self) -> Option<&Pod> {
+        let behind = self.behind().filter(|reader| reader.report.is_some());
+        behind.map(|reader| reader.pod).min_by_key(|pod| &pod.name)
+    }
+
+    /// Whether a pod has the new pod spec of a release that is not over.
+    fn is_of_release(&self, pod: &Pod) -> bool {
+        let (Some(head), Some(template)) = (self.facts.head(), &pod.health.template) else {
+            return false;
+        };
+        let Some(release) = head.rollout_state.health.releases.get(&template.workload) else {
+            return false;
+        };
+        let is_open =
+            release.since.is_some() || matches!(pod.health.role, Role::New | Role::Unsuited);
+        is_open && release.current.has(&template.hash)
+    }
+
     /// The first pod that will not get the published files by itself, with its reason.
     pub fn first_stuck(&self) -> Option<(&Pod, String)> {
         let published = self.facts.snapshot.published();
@@ -158,12 +177,15 @@ impl<'a> Readers<'a> {
         let subject = self.subject(reading);
         let mut groups = grouped(self.all.iter().map(|reader| {
             let has_it = subject.is_some() && reader.hash == subject;
-            let version = if has_it {
+            let is_of_release = self.is_of_release(reader.pod);
+            let version = if has_it || is_of_release {
                 PodVersion::New
             } else {
                 PodVersion::Old
             };
-            let answer = reader.report.and_then(|report| answer(report, subject));
+            let lacks_files = is_of_release && !has_it && reader.hash.is_some();
+            let answer = (reader.report.and_then(|report| answer(report, subject)))
+                .or(lacks_files.then_some("has the earlier files"));
             let answer = answer.map(|answer| format!(", {answer}"));
             (
                 reader.pod,

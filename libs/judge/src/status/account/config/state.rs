@@ -74,7 +74,10 @@ pub(super) fn read(
             // A canary pod that fails may stop reporting, and the step then seems to lack pods.
             // Nobody should skip that trial, so if pods have trouble, the advice is to inspect
             // them.
-            let advice = if is_held || lacks_pods && troubles.count() > 0 {
+            let advice = if is_held {
+                let pod = readers.most_troubled();
+                Some(Advice::InspectHeld(pod.map(|pod| pod.name.clone())))
+            } else if lacks_pods && troubles.count() > 0 {
                 Some(pods.inspection())
             } else {
                 lacks_pods.then_some(Advice::StartPods)

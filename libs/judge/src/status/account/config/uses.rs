@@ -1,11 +1,12 @@
 //! Says what a config has made of the files that it reads from other configs. The status of each of
 //! those configs counts the result.
 
-use quorate_crds::{Layer, UsedFile, UserState, WorkloadState as State};
-use quorate_resolve::shared::SharedRef;
+use quorate_crds::{ConfigRef, Layer, UsedFile, UserState, WorkloadState as State};
+use quorate_resolve::{config_reference, shared::SharedRef};
 
 use super::{About, Facts, Reading, readers::Readers};
 use crate::{
+    Key,
     decide::{
         facts::{shared_digest, words::name_list},
         rollout::passed,
@@ -41,6 +42,21 @@ fn is_behind(facts: &Facts<'_>, reference: &SharedRef) -> bool {
                 && published.content.is_on_trial()
                 && newest.map(|file| file.bytes.as_slice()) != read.map(|file| file.text.as_bytes())
         })
+}
+
+/// The first config that has yet to publish its file, or to finish a trial that this config awaits.
+pub(super) fn first_awaited(facts: &Facts<'_>) -> Option<Key> {
+    let sources = &facts.written.sources;
+    let is_awaited = |target: &&ConfigRef| match SharedRef::of(facts.config, target) {
+        Some(file) => {
+            let published = sources.publications.get(&file.config);
+            let is_read = sources.content.shared.get(&file).is_some_and(Result::is_ok);
+            !is_read || (file.waits && published.is_some_and(|of| of.content.is_on_trial()))
+        }
+        None => target.wait_for_rollout,
+    };
+    let target = facts.config.spec.config_refs().find(is_awaited)?;
+    Some(key_of(&config_reference(facts.config, target)))
 }
 
 /// The note about files that are still on trial in another config.

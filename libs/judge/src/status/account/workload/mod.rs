@@ -25,13 +25,14 @@ pub use self::{
     notes::{add_readers, rejected_sources},
     read_configs::{Neighbour, news_for_readers},
 };
-use super::{About, Builder, Detail, PinnedSources, Reading, Told, is_return};
+use super::{About, Advice, Builder, Detail, PinnedSources, Reading, Told, Wait, is_return};
 use crate::{
     decide::{
         ApplyOutcome,
         delivery::rotation::ServingPods,
         facts::{PinnedPod, RolloutInputs, rollout_of},
         pods::{Row, Sides, starts, working_times},
+        sources::Hold,
     },
     observed::{Log, ObservedWorkload, SourceWrite, protections::HelmRevision},
     status::{ConditionSet, Findings, LackingSource, count, grounds},
@@ -102,7 +103,7 @@ impl Facts<'_> {
             reading: &reading,
             now: self.inputs.now,
         };
-        builder.finish(Account {
+        let account = Account {
             serving: pods::serving(&pods, self.workload.state.desired, &reading),
             next: release::next_step(self, &reading, subject),
             way_back: (release::brought_template(self, subject) && !is_return)
@@ -121,7 +122,31 @@ impl Facts<'_> {
             configs: self.configs.iter().map(Neighbour::describe).collect(),
             history,
             ..builder.begin(subject)
-        })
+        };
+        builder.finish_with_pods(account, Some(self.head), &self.wait(&reading))
+    }
+
+    /// What the state waits for, if it is a wait.
+    fn wait(&self, reading: &Reading) -> Wait<'_> {
+        let tried = working_times(self.head, self.inputs)
+            .max()
+            .filter(|_| self.is_baking());
+        let now = self.inputs.now.as_second();
+        let of_hold = |lacking: &LackingSource| match lacking.hold.as_ref()? {
+            Hold::PendingRelease => Some(Advice::AwaitRelease(
+                self.inputs.protected.running_hook.clone(),
+            )),
+            Hold::Pioneer(Some(other)) => Some(Advice::SeeOtherWorkload(other.clone())),
+            _ => None,
+        };
+        let is_lacking = reading.about == About::Lacking;
+        Wait {
+            inputs: self.inputs,
+            timer: tried.map(|tried| now + self.sides().needed - tried.cast_signed()),
+            restarts: self.restart.map_or(&[], std::slice::from_ref),
+            reader: None,
+            other: self.lacking().filter(|_| is_lacking).find_map(of_hold),
+        }
     }
 
     fn pin(&self) -> Option<Box<PinEffect>> {

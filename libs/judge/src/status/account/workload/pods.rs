@@ -50,7 +50,12 @@ pub(super) fn has_change(facts: &Facts<'_>, reading: &Reading, pinned: &PinnedPo
         {
             pinned.is_current
         }
-        About::Current | About::Tried | About::Pods => pinned.is_current && pinned.has(head),
+        About::Current | About::Tried | About::Pods => {
+            // The sources may have changed again since a pod of the new pod spec was created.
+            let mut all = facts.inputs.staying_pinned();
+            let is_release = all.any(|other| !other.has_current_code);
+            (pinned.is_current && pinned.has(head)) || (is_release && pinned.has_current_code)
+        }
     }
 }
 

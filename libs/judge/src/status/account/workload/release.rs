@@ -10,7 +10,7 @@ use crate::{
         facts::{proofs, words::name_list},
         verdict::good,
     },
-    observed::{Succession, Tool},
+    observed::{Succession, Tool, target_of},
     status::{
         LackingSource,
         account::{About, Advice, Reading, Terms, advice::fitting},
@@ -26,7 +26,7 @@ pub(super) fn next_step(
     let (namespace, advice) = (facts.config.namespace()?, reading.advice.as_ref()?);
     let mut terms = Terms {
         config: facts.config,
-        target: target(facts),
+        target: target_of(facts.config),
         sources: Some(sources_to_correct(facts, reading, change)),
         way_back: way_back(facts, change),
     };
@@ -152,13 +152,6 @@ fn may_have_met_a_lock(facts: &Facts<'_>, reading: &Reading) -> bool {
         && (workload.state.succession, workload.state.desired) == (Succession::Surge, 1)
 }
 
-/// The workload as commands take it: `deployment/web -n shop`.
-fn target(facts: &Facts<'_>) -> String {
-    let (namespace, workload) = (facts.config.namespace(), &facts.workload.reference);
-    let namespace = namespace.unwrap_or_default();
-    format!("{:?}/{} -n {namespace}", workload.kind, workload.name).to_lowercase()
-}
-
 /// Whether a change has brought the present pod template, and still has its content.
 pub(super) fn brought_template(facts: &Facts<'_>, change: Option<&WorkloadChange>) -> bool {
     let versions = change.and_then(|change| change.from.as_ref().zip(change.to.as_ref()));
@@ -170,7 +163,7 @@ pub(super) fn brought_template(facts: &Facts<'_>, change: Option<&WorkloadChange
 /// How to roll a release back with the tool that has made it. Another tool's rollback would go to
 /// another version, or be undone by self-healing.
 pub(super) fn way_back(facts: &Facts<'_>, change: Option<&WorkloadChange>) -> String {
-    let (workload, target) = (facts.workload, target(facts));
+    let (workload, target) = (facts.workload, target_of(facts.config));
     let tool = workload.template_write.as_ref().map(|write| &write.tool);
     let good = change.and_then(|change| change.from.as_ref()?.name.as_ref());
     let good = (workload.versions.iter()).find(|version| Some(&version.name) == good);
