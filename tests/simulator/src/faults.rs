@@ -54,6 +54,20 @@ impl FaultProfile {
         }
     }
 
+    /// Whether requests and watches work.
+    pub fn is_calm(&self) -> bool {
+        let rates = [
+            self.lost_request,
+            self.late_request,
+            self.lost_reply,
+            self.late_reply,
+            self.crash,
+            self.stale,
+            self.unobserved,
+        ];
+        rates.iter().all(|rate| *rate <= 0.0) && self.lagging_kind.is_empty()
+    }
+
     /// Returns the clock of a new process.
     pub fn clock(&self) -> Clock {
         if !self.has_wrong_clocks {

@@ -25,6 +25,7 @@ use std::{
     path::PathBuf,
     process::ExitCode,
     sync::OnceLock,
+    time::Duration,
 };
 
 use clap::Parser;
@@ -154,6 +155,7 @@ fn simulate(seed: u64, is_replay: bool, history: Option<PathBuf>) -> Report {
     static PANIC: OnceLock<Violation> = OnceLock::new();
     panic::set_hook(Box::new(|info| drop(PANIC.set(crash(info)))));
     let mut world = World::new(seed, is_replay);
+    watch_waits(&mut world, checks::statuses::Waits::default());
     let _ = panic::catch_unwind(panic::AssertUnwindSafe(|| {
         scenarios::of(seed).1(&mut world);
     }));
@@ -170,6 +172,14 @@ fn simulate(seed: u64, is_replay: bool, history: Option<PathBuf>) -> Report {
     // The process ends anyway, and freeing everything takes a while.
     std::mem::forget(world);
     report
+}
+
+/// Checks the waits of all configs every five seconds.
+fn watch_waits(world: &mut World, mut waits: checks::statuses::Waits) {
+    world.after(Duration::from_secs(5), |world| {
+        waits.check(world);
+        watch_waits(world, waits);
+    });
 }
 
 fn crash(why: &impl ToString) -> Violation {

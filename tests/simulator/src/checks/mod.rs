@@ -7,6 +7,7 @@ pub mod limits;
 pub mod rollouts;
 pub mod rules;
 pub mod sharing;
+pub mod statuses;
 pub mod steps;
 pub mod workloads;
 
@@ -21,7 +22,11 @@ use crate::trace::{Trace, Write};
 /// The start of each value that comes from a Secret.
 pub const PASSWORD: &str = "hunter2";
 
-pub const ALWAYS: &[Check<Trace>] = &[("no-resurrection", no_resurrection)];
+pub const ALWAYS: &[Check<Trace>] = &[
+    ("no-resurrection", no_resurrection),
+    ("true-words", statuses::true_words),
+    ("returns-are-told", statuses::returns_are_told),
+];
 
 /// An update never brings a deleted object back.
 pub fn no_resurrection(trace: &Trace) -> Result<(), String> {
