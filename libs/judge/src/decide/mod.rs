@@ -3,9 +3,9 @@
 //! [`decide`] chooses what is published, in these steps. The first step that has an action ends the
 //! decision.
 //!
-//! 1. Records that lag behind the sources are brought up to date. So are those of the workloads' pod
-//!    specs, and of the content that came with a new pod spec ([`releases`]). A foreign Secret in
-//!    place of the published Secret, or `spec.suspend`, blocks everything else.
+//! 1. Records that lag behind the sources are brought up to date. So are those of the workloads'
+//!    pod specs, and of the content that came with a new pod spec ([`releases`]). A foreign Secret
+//!    in place of the published Secret, or `spec.suspend`, blocks everything else.
 //! 2. A protected workload's release begins or ends its trial, and what pods have shown of the
 //!    published content is recorded for later rollbacks.
 //! 3. A pin or invalid rules end an active rollout.
@@ -38,7 +38,7 @@ mod urgency;
 pub mod verdict;
 
 use quorate_crds::{
-    ActiveRollout, AppliedPin, ContentRef, DistributedConfigSpec, HeadMetadata, OnChange,
+    ActiveRollout, AppliedPin, ContentRef, DistributedConfigSpec, Doubt, HeadMetadata, OnChange,
     ReturnReason, RollbackCause, RolledBack, RolloutState, Strategy, head::Head,
 };
 use quorate_resolve::{ProblemKind, Problems};
@@ -477,6 +477,12 @@ fn decide_rejected_content(case: &Case<'_>, desired: &Desired, rolled_back: &Rol
             at: case.inputs.now,
         };
         changes.bring_back(rolled_back, comeback);
+    } else if returns::only_pod_fails_on_old_files(case, rolled_back) {
+        changes.doubt(
+            rolled_back.revision,
+            Doubt::FailedOnOldFiles,
+            ReturnReason::OldFilesDidNotHelp,
+        );
     } else if desired.inputs.is_some() {
         changes.carry_over_inputs(desired.inputs.as_ref());
     }

@@ -90,6 +90,10 @@ impl<'a> Victims<'a> {
         let due = if is_starting {
             let start = health.probes.startup.max(usual.saturating_mul(3));
             since.max(health.start.running_seen_at) + start
+        } else if self.staying().count() == 1 {
+            // Nothing serves while the successor of the only pod starts. So an outage gets as much
+            // more time to end as that start would cost.
+            since + usual.min(Times::STRAY)
         } else {
             since
         };

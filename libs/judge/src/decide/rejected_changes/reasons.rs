@@ -15,8 +15,8 @@ pub enum Budget {
     Once,
     /// Until the change has been retried this often.
     Retries(u8),
-    /// Until it has returned [`LAST_EXCUSE`] times for this reason. It is then no longer rolled back
-    /// for the health of its pods.
+    /// Until it has returned [`LAST_EXCUSE`] times for this reason. It is then no longer rolled
+    /// back for the health of its pods.
     Excuses,
     /// With growing pauses, for an hour.
     Hour,
@@ -88,11 +88,11 @@ impl ReturnRule {
             Reason::Offer                      => (Hour,                   SIDECAR,    Refusal, false, "the value of an independent source may have become valid"),
             Reason::RotationOver               => (Retries(1),             CONFIG,     Refusal, false, "it had failed while a password was being rotated, and that is over"),
             Reason::NewPodSpec                 => (POD_SPEC,               PROTECTION, Abort,   true,  "the workload has a new pod spec, which may need it"),
-            Reason::OnlyOldPodsRejected        => (POD_SPEC,               SIDECAR,    Refusal, false, "only the pods that a release replaces had rejected it"),
-            Reason::NewPodsCannotStart         => (POD_SPEC,               SIDECAR,    Refusal, false, "the new pods of a release cannot start without it"),
+            Reason::OnlyOldPodsRejected        => (POD_SPEC,               SIDECAR,    Refusal, true,  "only the pods that a release replaces had rejected it"),
+            Reason::NewPodsCannotStart         => (POD_SPEC,               SIDECAR,    Refusal, true,  "the new pods of a release cannot start without it"),
             Reason::NewPodsRecovered           => (OnceFor("release"),     SIDECAR,    Refusal, false, "the new pods of its release have recovered with it"),
             Reason::PasswordNeedsIt            => (OnceFor("password"),    SIDECAR,    Refusal, false, "a new password can reach the pods of its release only together with it"),
-            Reason::PodsReplaced               => (OnceFor("replacement"), CONFIG,     Refusal, false, "the pods whose checks had refused it have been replaced"),
+            Reason::PodsReplaced               => (OnceFor("replacement"), CONFIG,     Refusal, true,  "the pods whose checks had refused it have been replaced"),
             Reason::Unknown                    => (Retries(0),             ALL,        Failure, false, "another version of the operator has seen a reason for it"),
         };
         Self {

@@ -196,6 +196,38 @@ fn content_that_only_the_old_pods_rejected_returns_with_its_release() {
 }
 
 #[test]
+fn content_that_has_returned_for_its_release_still_outlasts_an_outage() {
+    let mut web = Web::new(&one_step());
+    assert!(web.write("new").refuse(2).is_rolled_back());
+    web.apply("a1", 1)
+        .apply("a2", 1)
+        .create("b1")
+        .start("b1", 3)
+        .serve("b1")
+        .after(1);
+    let reason = web
+        .head
+        .rollout_state
+        .health
+        .returned
+        .map(|last| last.reason);
+    assert_eq!(
+        reason,
+        Some(quorate_crds::ReturnReason::OnlyOldPodsRejected)
+    );
+
+    web.after(5)
+        .hang("a1")
+        .hang("a2")
+        .hang("b1")
+        .crash("b1")
+        .after(20);
+    let record = &web.head.rollout_state.health.rejected[0];
+    assert!(web.is_rolled_back());
+    assert_eq!(record.standing, quorate_crds::ContentStanding::Withdrawn);
+}
+
+#[test]
 fn a_new_template_of_pods_with_fixed_content_ends_their_refusal() {
     let returns = |changed_after: i64, change: fn(&mut Web)| {
         let mut web = Web::new(&json!({}));
@@ -229,6 +261,24 @@ fn the_new_pods_vote_for_the_old_ones() {
     assert_eq!((accepted.published(), accepted.held()), ("new", Some(1)));
     assert!(!accepted.after(60).is_rolled_back());
     assert!(after_vote(ReplicaState::Rejected).is_rolled_back());
+}
+
+#[test]
+fn the_files_before_a_vote_of_new_pods_are_good_to_roll_back_to() {
+    let last_good = |of_old_pods: Option<i64>| {
+        let mut web = Web::new(&json!({"strategy": "Quorum"}));
+        for name in ["a1", "a2"] {
+            web.inputs.replicas.get_mut(name).unwrap().running_revision = of_old_pods;
+        }
+        web.create("b1").write("new").start("b1", 1);
+        // The new pod votes before it has any files.
+        web.report("b1", 2, ReplicaState::Staged);
+        web.inputs.replicas.get_mut("b1").unwrap().running_revision = None;
+        assert_eq!(web.after(1).published(), "new");
+        web.head.last_good
+    };
+    assert_eq!(last_good(Some(1)), Some(1));
+    assert_eq!(last_good(None), None);
 }
 
 #[test]

@@ -15,7 +15,7 @@ use crate::{
             rejections::{rejections, within_deadline},
         },
     },
-    observed::{Log, Pod, ReplicaReport},
+    observed::{Log, Pod, ReplicaReport, health::Role},
 };
 
 /// The most records of a successful start that the published Secret keeps.
@@ -52,10 +52,18 @@ pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     ) {
         return false;
     }
-    let is_asked = |pod: &Pod| pod.health.role.judges() && !head.rollout_state.holds(&pod.uid);
+    // While a release tries later content, its old pods are those that have run this revision. Its
+    // new pods may have no files yet, because they vote on that content before they start.
+    let precedes_release = !head.rollout_state.comes_with_release(&head.hash);
+    let is_asked = |pod: &Pod, report: &ReplicaReport| match pod.health.role {
+        _ if head.rollout_state.holds(&pod.uid) => false,
+        Role::Replaced => precedes_release,
+        Role::New if precedes_release => report.running_revision.is_some(),
+        role => role.judges(),
+    };
     let following: Vec<_> = inputs
         .following()
-        .filter(|(pod, _)| is_asked(pod))
+        .filter(|(pod, report)| is_asked(pod, report))
         .collect();
     if following.is_empty() {
         return match inputs.restarts {

@@ -54,10 +54,11 @@ impl Rollback<'_> {
         let returned = state.rejected(&rollback.hash);
         let returned = returned.filter(|before| before.standing.has_returned());
         let (retries, excuses) = returned.map_or((0, 0), |before| (before.retries, before.excuses));
-        // Older versions of the operator have not counted tries, so returned content without a pod
-        // spec has had its second try. A new pod spec begins with its counts at zero.
-        let has_had_second_try =
-            retries > 0 || excuses > 0 || returned.is_some_and(|before| before.code.is_none());
+        // A try that new pods have earned begins with its counts at zero. Older versions of the
+        // operator have not counted tries, and have recorded neither a pod spec nor a reason.
+        let is_uncounted =
+            returned.is_some_and(|before| before.code.is_none()) && state.health.returned.is_none();
+        let has_had_second_try = retries > 0 || excuses > 0 || is_uncounted;
         let offered_since = returned.and_then(|before| before.offered_since);
         let doubt = self.doubt(&rollback.hash);
         let standing = self.standing(has_had_second_try, doubt);

@@ -128,6 +128,29 @@ pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<ReturnReason> {
     aftermath.reason_for_retry(allows)
 }
 
+/// Whether the only pod goes on failing with its old files. An outage and a pod that the change has
+/// hung look the same there, and the pod is soon evicted. If the outage ends at about that time,
+/// its successor shows nothing. So this evidence is recorded while the pod exists.
+#[must_use]
+pub fn only_pod_fails_on_old_files(case: &Case<'_>, rollback: &RolledBack) -> bool {
+    let (head, inputs) = (case.head, case.inputs);
+    let is_blamed = (head.rollout_state.rejected(&rollback.hash))
+        .is_some_and(|rejected| rejected.standing == Standing::Blamed && rejected.doubt.is_none());
+    let Some(victims) = Victims::of(inputs).filter(|victims| is_blamed && victims.is_recent())
+    else {
+        return false;
+    };
+    let [only] = pods::readers(head, inputs)[..] else {
+        return false;
+    };
+    let health = &only.pod.health;
+    let has_had_time = health.listed_at - only.since >= Times::GRACE + health.probes.recovery;
+    let stays_down = health.lasting().is_some_and(|down| down.from <= only.since)
+        && !health.is_backing_off
+        && health.start.running_since < Some(only.since);
+    victims.has(only.pod) && ((stays_down && has_had_time) || only.has_crashed_anew())
+}
+
 /// The still older revision to restore first, when pods fail on the restored revision too. The
 /// restored revision was under observation at the rollback, so it may be the cause, but only of a
 /// failure that follows soon. A Secret that the pods lack is tried before the older revision,
@@ -361,7 +384,9 @@ impl<'a> Aftermath<'a> {
                 && report.is_some_and(|report| report.reload.error.is_none())
         };
         let is_doubt_confirmed = match self.rejected.doubt {
-            Some(Doubt::BrokenBefore) => victims.is_empty() && self.successors().next().is_some(),
+            Some(Doubt::BrokenBefore | Doubt::FailedOnOldFiles) => {
+                victims.is_empty() && self.successors().next().is_some()
+            }
             Some(Doubt::OldFilesRefused) => {
                 !victims.is_empty() && victims.iter().all(reloads_again)
             }

@@ -204,24 +204,34 @@ pub fn kept_value(stage: &mut Stage<'_>) -> Outcome {
     stage.ends_published(90)
 }
 
-/// The only pod and its successor meet an outage, after which a good change arrives. A bad one is
-/// not tried again.
+/// A change that meets an outage of the only pod is tried again, however long the outage lasts. One
+/// that hangs the pod looks the same, and so gets one more try, but no third.
 pub fn outage_of_one_pod(stage: &mut Stage<'_>) -> Outcome {
     stage.begin_with(1, &one_line());
     let (old, password) = (stage.hash()?, stage.password());
-    stage.change("hang");
-    stage.pass(5);
     if !stage.is_control {
-        stage.pass(120);
+        stage.change("hang");
+        stage.pass(250);
         stage.ends_on(0, &old)?;
-        require!(stage.candidates() == 1, "{} candidates", stage.candidates());
+        require!(stage.candidates() == 2, "{} candidates", stage.candidates());
         return Ok(());
     }
-    Database::accept(&[], Login::InProbe);
-    stage.pass(dice::pick(&[35, 65, 200]));
-    Database::accept(&[&password], Login::InProbe);
-    stage.ends_published(240)?;
-    require!(stage.hash()? != old, "the change is lost");
+    // The pod is evicted after about 40 s.
+    for seconds in [35, 39, 43, 47, 55, 65, 200] {
+        let before = stage.hash()?;
+        stage.change("hang");
+        stage.pass(5);
+        Database::accept(&[], Login::InProbe);
+        stage.pass(seconds);
+        Database::accept(&[&password], Login::InProbe);
+        await_phase(stage.world, 240, "Published")?;
+        require!(
+            stage.hash()? != before,
+            "an outage of {seconds} s has lost the change"
+        );
+        stage.shows("OldFilesDidNotHelp")?;
+        stage.pass(130);
+    }
     Ok(())
 }
 
