@@ -431,6 +431,17 @@ mod tests {
     }
 
     #[test]
+    fn going_further_back_is_advised_only_if_there_is_other_content() {
+        assert!(has_other_content(&config()));
+        let undone = config_with(&|c| {
+            let status = c.status.as_mut().unwrap();
+            status.history.truncate(2);
+            status.rolled_back = Some(status.history[1].revision);
+        });
+        assert!(!has_other_content(&undone));
+    }
+
+    #[test]
     fn rollback_goes_to_the_newest_other_content() {
         assert_eq!(target_revision(&config(), None), Ok(2));
         // Revision 3 has the content of revision 2, so rolling back to 2 would change nothing.

@@ -216,10 +216,11 @@ impl Store {
         let sources = references.into_iter().flatten().filter_map(of_source);
         let selected = inner.selected.get(key).into_iter();
         let members = selected.flat_map(|selected| selected.members.values());
+        // Of two writes in one second, the one that is no Secret says more, since its keys are shown.
         sources
             .chain(members.filter_map(|member| member.changed.clone()))
             .chain(of_config(key))
-            .max_by_key(|change| change.at)
+            .max_by_key(|change| (change.at, !change.is_of_secret()))
             .map(|change| change.changed_by)
     }
 }

@@ -31,7 +31,7 @@ fn bundle(text: &str) -> Bundle {
     }
 }
 
-fn head(revision: i64, text: &str, restored: Option<i64>) -> Head {
+pub(crate) fn head(revision: i64, text: &str, restored: Option<i64>) -> Head {
     Head {
         restored,
         ..Head::next(None, revision, bundle(text), Timestamp::UNIX_EPOCH)

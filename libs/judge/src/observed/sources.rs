@@ -310,6 +310,12 @@ impl SourceChange {
         })
     }
 
+    /// Whether the object is a Secret.
+    #[must_use]
+    pub fn is_of_secret(&self) -> bool {
+        Self::object_in(&self.changed_by).is_some_and(|object| object.kind == SourceKind::Secret)
+    }
+
     /// Its time and its tool.
     #[must_use]
     pub fn last_write(&self) -> LastWrite {

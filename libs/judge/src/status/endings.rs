@@ -33,7 +33,8 @@ pub struct PodEnding<'a> {
 }
 
 impl PodEnding<'_> {
-    /// The events to emit once the pod has been ended: on the config, and on its protected workload.
+    /// The events to emit once the pod has been ended: on the config, and on its protected
+    /// workload.
     #[must_use]
     pub fn events(&self, means: Means, now: Timestamp) -> Vec<Event> {
         let (reason, verb) = match means {

@@ -76,3 +76,32 @@ pub fn gate_status(gate: &Gate, state: &GateState) -> Option<GateStatus> {
         inconclusive,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+    use crate::decide::tests::head;
+
+    fn check(at: Timestamp, message: Option<&str>) -> GateStatus {
+        let check = json!({"name": "page", "checkedAt": at, "failures": 1, "message": message});
+        from_value(check).unwrap()
+    }
+
+    #[test]
+    fn a_failed_gate_goes_with_its_change() {
+        let mut head = head(1, "a", None);
+        let later = head.decided_at + jiff::SignedDuration::from_mins(1);
+        let (failed, passed) = (check(later, Some("500")), check(later, None));
+        assert!(is_current(&failed, &head));
+        // The gate has failed revision 2, and its author has reverted it.
+        head.rollout_state.highest = 2;
+        assert!(!is_current(&failed, &head));
+        assert!(is_current(&passed, &head));
+        // A later change is published.
+        head.revision = 3;
+        head.decided_at = later + jiff::SignedDuration::from_mins(1);
+        assert!(!is_current(&failed, &head));
+    }
+}

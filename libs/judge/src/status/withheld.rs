@@ -11,8 +11,8 @@ use crate::{
     observed::{Withheld, WithheldReason},
 };
 
-/// The status to write, or `None` if it is unchanged. `limit` is the memory in bytes that the config
-/// or its namespace would exceed.
+/// The status to write, or `None` if it is unchanged. `limit` is the memory in bytes that the
+/// config or its namespace would exceed.
 #[must_use]
 pub fn withheld(
     old: Map<String, Value>,

@@ -294,3 +294,16 @@ async fn steps_without_a_health_gate_get_a_warning() {
     story.set(canary()).await;
     assert_eq!(warnings(), "");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_trial_that_a_person_has_skipped_has_not_passed() {
+    let story = Story::new(canary()).await;
+    story.size(30).await;
+    story.try_it().await;
+    story.shop.command(names::PROMOTE, "2").await;
+    story.follow().await;
+    let change = story.account().change.unwrap();
+    assert_eq!(change.outcome, quorate_crds::ChangeOutcome::Promoted);
+    let status = story.shop.status("web").to_string();
+    assert!(!status.contains("passed"), "{status}");
+}

@@ -140,3 +140,17 @@ async fn members_that_wait_for_a_release_neither_pass_nor_fail_their_change() {
         );
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_pod_of_the_new_image_is_new_although_it_has_the_earlier_files() {
+    let story = deployment().await;
+    story.set(json!({"suspend": true})).await;
+    story.size(0).await;
+    start_new_pod(&story).await;
+    let groups = story.account().pods;
+    let new = groups
+        .iter()
+        .filter(|group| group.version == quorate_crds::PodVersion::New);
+    let names: Vec<_> = new.flat_map(|group| &group.names).collect();
+    assert_eq!(names, ["new"], "{groups:?}");
+}

@@ -280,3 +280,14 @@ async fn a_pin_passes_only_what_has_passed_before() {
     story.pin(1).await;
     has(&story, "first", "size: 20");
 }
+
+#[tokio::test(start_paused = true)]
+async fn advice_names_the_configmap_behind_a_chain_of_shared_configs() {
+    let story = Story::new(json!({})).await;
+    add_user(&story, "middle", file("web"), json!({})).await;
+    add_user(&story, "last", file("middle"), positive()).await;
+    story.size(0).await;
+    pass(12).await;
+    let next = story.shop.status("last")["account"]["next"].to_string();
+    assert!(next.contains("configmap/web-prod"), "{next}");
+}

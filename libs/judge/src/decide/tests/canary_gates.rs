@@ -286,3 +286,17 @@ fn declared_metrics_are_compared_only_under_the_default_steps() {
     );
     assert_eq!(implied(json!({})), 0);
 }
+
+#[test]
+fn a_pod_that_rejects_a_change_counts_in_the_total_if_it_is_no_canary_any_more() {
+    let mut trial = Trial::new(2);
+    for report in trial.inputs.replicas.values_mut() {
+        if report.revision == Some(2) {
+            (report.state, report.running_revision) = (ReplicaState::Rejected, Some(1));
+            report.created_at = time(2000);
+        }
+    }
+    trial.step();
+    let refusal = trial.head.rollout_state.rolled_back.unwrap().reason;
+    assert!(refusal.contains("1 of 1"), "{refusal}");
+}

@@ -160,8 +160,8 @@ impl<'a> Terms<'a> {
     }
 }
 
-/// The objects that a person must edit to correct a source. A shared config has no values of its own,
-/// unless its layers are inline.
+/// The objects that a person must edit to correct a source. A shared config has no values of its
+/// own, unless its layers are inline.
 fn editable(source: &ChangedSource) -> &[String] {
     if source.origins.is_empty() {
         std::slice::from_ref(&source.name)

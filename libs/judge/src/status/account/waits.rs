@@ -64,8 +64,8 @@ impl Wait<'_> {
         let mut last = settled_at
             .chain(self.timer)
             .fold(account.since.0.as_second(), i64::max);
-        // A workload that replaces its pods makes progress with each of them. That progress is of no
-        // use while one certain pod is awaited.
+        // A workload that replaces its pods makes progress with each of them. That progress is of
+        // no use while one certain pod is awaited.
         if self.reader.is_none() && self.other.is_none() {
             let services = self
                 .pods()

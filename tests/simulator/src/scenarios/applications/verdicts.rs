@@ -4,6 +4,8 @@
 mod second_events;
 mod undone_defaults;
 
+use std::collections::BTreeSet;
+
 use std::{cell::Cell, rc::Rc, time::Duration};
 
 use quorate_crds::{WorkloadKind, names};
@@ -424,6 +426,15 @@ fn replaced_victims(stage: &mut Stage<'_>) -> Outcome {
     require!(
         kept.len() == if stage.is_control { 3 } else { 0 },
         "{kept:?} have stayed"
+    );
+    let events = stage.world.trace.of("Event").map(|write| &write.after);
+    let told: BTreeSet<_> = events
+        .filter(|event| event["reason"] == "PodEvicted")
+        .map(|event| event["note"].as_str())
+        .collect();
+    require!(
+        told.len() == pods.len() - kept.len(),
+        "the evictions have these events: {told:?}"
     );
     Ok(())
 }

@@ -53,7 +53,8 @@ pub struct Shop {
     pub log: Log,
     pub workload: ObservedWorkload,
     /// The content of each pod, and what it does. `old:copies`, `old:plain`, `old:rotated` and
-    /// `old:refused` also say what admission has made of it.
+    /// `old:refused` also say what admission has made of it, and `old:earlier` has an earlier pod
+    /// spec.
     pub pods: Vec<(&'static str, Doing)>,
     pub control: quorate_crds::RolloutControl,
     /// The content of the sources.
@@ -307,7 +308,7 @@ impl Shop {
                 },
                 is_current: hash == self.head.hash,
                 hash: Some(hash),
-                has_current_code: !self.pods_have_earlier_code,
+                has_current_code: !self.pods_have_earlier_code && admitted != "earlier",
             }
         };
         let ordinals = self.workload.state.first_ordinal..;

@@ -76,7 +76,7 @@ pub(super) fn describe(
         .into_iter()
         .map(|((source, layer), keys)| ChangedSource {
             name: name(&source, &key),
-            origins: objects_behind(facts, &source, lacking),
+            origins: objects_behind(facts, &source, &keys, lacking),
             layer,
             keys: first_keys(&keys),
         });
@@ -87,17 +87,22 @@ pub(super) fn describe(
     )
 }
 
-/// The objects that were edited behind a shared config, however many configs lie between. An earlier
-/// edit that the pods still lack may be the one to correct, so its objects stay.
+/// The objects that were edited behind a shared config, however many configs lie between. An
+/// earlier edit that the pods still lack may be the one to correct, so its objects stay.
 fn objects_behind(
     facts: &Facts<'_>,
     shared: &SourceRef,
+    keys: &BTreeSet<String>,
     lacking: Option<&WorkloadChange>,
 ) -> Vec<String> {
     let key = Key::of(facts.config);
     let published = facts.written.sources.publications.get(shared);
     let changed_by = published.and_then(|published| published.content.head.changed_by.as_deref());
-    let Some(edited) = changed_by.and_then(SourceChange::object_in) else {
+    // A Secret's keys are never shown. If keys have changed, its write was merely the last one.
+    let edited = changed_by
+        .and_then(SourceChange::object_in)
+        .filter(|object| object.kind != SourceKind::Secret || keys.is_empty());
+    let Some(edited) = edited else {
         return Vec::new();
     };
     let mut objects = vec![name(&edited, &key)];

@@ -106,7 +106,7 @@ fn states() -> Vec<(&'static str, Told, State, &'static [Action])> {
 
 #[test]
 fn each_state_has_the_account_in_its_file() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../cli/tests/states");
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../cli/tests/states");
     for (name, Told { account, .. }, ..) in states() {
         let path = folder.join(format!("{name}.json"));
         let text = serde_json::to_string_pretty(&account).unwrap() + "\n";
