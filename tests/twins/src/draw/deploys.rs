@@ -12,25 +12,28 @@ use crate::scenario::{
 };
 
 pub const FIRST_SEED: u64 = 20_000_000_000;
+/// From this seed on, the settings are bad, and nobody corrects them.
+pub const FIRST_BAD_SEED: u64 = 30_000_000_000;
 
 pub(super) fn scenario(dice: &Dice, seed: u64) -> Scenario {
+    let is_bad = seed >= FIRST_BAD_SEED;
     let own_steps = |has_health_gate| Rollout::OwnSteps { has_health_gate };
     let rollout = dice.weighted(&[
         (6, Rollout::DefaultSteps),
         (4, own_steps(true)),
-        (2, own_steps(false)),
+        (only_if(!is_bad, 2), own_steps(false)),
         (3, Rollout::Immediate),
         (2, Rollout::Quorum),
-        (1, Rollout::Absent),
+        (only_if(!is_bad, 1), Rollout::Absent),
     ]);
     let deploy = Deploy {
         keys: dice.weighted(&[
             (2, KeyChange::Same),
-            (3, KeyChange::Added),
-            (5, KeyChange::Renamed),
+            (only_if(!is_bad, 3), KeyChange::Added),
+            (only_if(!is_bad, 5), KeyChange::Renamed),
         ]),
         flaw: dice.weighted(&[
-            (3, None),
+            (only_if(!is_bad, 3), None),
             (only_if(rollout.has_health_gate(), 1), Some(Flaw::Crash)),
         ]),
         is_template_first: dice.percent(35),
@@ -53,7 +56,11 @@ pub(super) fn scenario(dice: &Dice, seed: u64) -> Scenario {
         }),
         steps: [
             vec![after(WARM_UP, Event::Deploy(deploy))],
-            sequel(dice, deploy),
+            if is_bad {
+                disturbance(dice)
+            } else {
+                sequel(dice, deploy)
+            },
         ]
         .concat(),
     }
@@ -113,10 +120,35 @@ fn sequel(dice: &Dice, deploy: Deploy) -> Vec<Step> {
     dice.weighted(&sequels).to_vec()
 }
 
+/// What happens while Quorate has to stop a bad deploy by itself.
+fn disturbance(dice: &Dice) -> Vec<Step> {
+    let soon = dice.pick(&[0, 2, 6]);
+    let rotation = after(soon, Event::Rotation { early_seconds: 0 });
+    let sequels: [(u64, &[Step]); 4] = [
+        (5, &[]),
+        (1, &[after(soon, Event::OperatorStop)]),
+        (1, &[after(soon, Event::Drain)]),
+        (1, &[rotation, at_rest(Event::Revocation)]),
+    ];
+    dice.weighted(&sequels).to_vec()
+}
+
 #[cfg(test)]
 mod tests {
-    use super::FIRST_SEED;
+    use super::{FIRST_BAD_SEED, FIRST_SEED};
     use crate::draw::scenario;
+
+    #[test]
+    fn the_last_range_draws_only_bad_deploys_that_stay_in_the_sources() {
+        for seed in (FIRST_BAD_SEED..).take(50) {
+            let text = scenario(seed).to_string();
+            assert!(text.contains("keys: Same, flaw: Some(Crash)"), "{text}");
+            assert!(
+                !text.contains("TakeBack") && !text.contains("GoodChange"),
+                "{text}"
+            );
+        }
+    }
 
     #[test]
     fn only_the_highest_seeds_deploy_image_and_config_together() {
