@@ -83,8 +83,11 @@ make "${twins[@]}" || failed+=("make ${twins[*]}")
 # Deploys that change the image and the config together.
 twins=(twins SEEDS=90 "FROM=$((10000000000 + ${twins[2]#FROM=}))")
 make "${twins[@]}" || failed+=("make ${twins[*]}")
+# The same with bad settings.
+twins=(twins SEEDS=30 "FROM=$((10000000000 + ${twins[2]#FROM=}))")
+make "${twins[@]}" || failed+=("make ${twins[*]}")
 # These scenarios are rarely drawn, and too long for test-all.
-for seed in 86044 86107 101089 101117 20000000122 20000000402 20000007006 20000008009; do
+for seed in 86044 86107 101089 101117 10006344017 20000000122 20000000402 20000007006 20000008009; do
   make twins "SEED=$seed" || failed+=("make twins SEED=$seed")
 done
 tests/fuzz/run.sh 120 || failed+=("make fuzz")

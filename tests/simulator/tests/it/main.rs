@@ -102,6 +102,20 @@ fn the_first_seeds_of_shared_configs_keep_all_promises() {
 }
 
 #[test]
+fn the_first_seeds_of_deploys_keep_all_promises() {
+    let summary = simulate("--from 840 --seeds 40");
+    for happened in [
+        "bad deploys stopped",
+        "deploys rolled back",
+        "deploys with faults",
+        "rotations during a deploy",
+        "late waits with a next step",
+    ] {
+        assert!(summary.contains(happened), "no {happened}: {summary}");
+    }
+}
+
+#[test]
 fn a_leader_that_has_missed_a_pin_undoes_no_password() {
     assert!(simulate("--from 2480 --seeds 1").contains("0 with violations"));
 }

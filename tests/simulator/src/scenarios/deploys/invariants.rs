@@ -147,8 +147,8 @@ impl Monitor {
         let is_calm = !plan.has_faults;
         let is_canary = plan.rules.is_canary();
         let is_plain_deploy = is_calm && plan.is_good() && plan.sequel == Sequel::Nothing;
-        // Settings that come long before their image are an edit like any other for the old pods, and
-        // bad ones that come long after it are one for the new pods.
+        // Settings that come long before their image are an edit like any other for the old pods,
+        // and bad ones that come long after it are one for the new pods.
         let come_together = plan.gap == 0 || (plan.is_template_first && plan.is_good());
         let has_outage = matches!(plan.sequel, Sequel::Outage { .. });
         let keeps_serving = is_calm
