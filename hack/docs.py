@@ -204,7 +204,7 @@ def upward_imports_of_decide():
     order = re.findall(r"^\| `(\w+)`", table.partition("\n\n")[0], re.M)
     problems = []
     for name in tracked():
-        path = re.match(r"operator/src/decide/(\w+)/(.*)\.rs", name)
+        path = re.match(r"libs/judge/src/decide/(\w+)/(.*)\.rs", name)
         if not path or path[1] == "tests":
             continue
         if path[1] not in order:

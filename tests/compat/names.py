@@ -12,14 +12,14 @@ HELM = Path(__file__).resolve().parents[2] / "hack/helm.sh"
 WORD = r'"([A-Z][a-z]\w+)"'
 # The subject, the files, and the parts of their code in which each such word belongs to it.
 CONDITIONS = (
-    ("DistributedConfig reason", "operator/src/reason.rs", r"=> .*"),
+    ("DistributedConfig reason", "libs/judge/src/reason.rs", r"=> .*"),
     ("DistributedConfig reason", "libs/resolve/src/problem.rs", r"(?s)fn reason\(.*?\n    \}"),
     (
         "DistributedConfig condition",
-        "operator/src/status/**/*.rs",
+        "libs/judge/src/status/**/*.rs",
         r"const \w*CONDITIONS?:[^=]*=[^;]*",
     ),
-    ("DistributedConfig condition", "operator/src/status/mod.rs", r'\("\w+", (?:\*|Some\()'),
+    ("DistributedConfig condition", "libs/judge/src/status/mod.rs", r'\("\w+", (?:\*|Some\()'),
     ("ClusterQuorum reason", "operator/src/clusters/**/*.rs", r'\(\s*(?:true|false),\s*"\w+"'),
     ("ClusterQuorum condition", "operator/src/clusters/**/*.rs", r"let conditions = \[[^;]*"),
 )

@@ -103,14 +103,14 @@ class Controls(unittest.TestCase):
 
     def test_conditions(self):
         for folder, name, *case in [
-            ("operator/src", "reason.rs", '"Pinned"', '"Held"', "Config reason Pinned: is gone"),
-            ("operator/src", "reason.rs", '"Pinned",', '"Pinned", Self::New => "New",', None),
+            ("libs/judge/src", "reason.rs", '"Pinned"', '"Held"', "Config reason Pinned: is gone"),
+            ("libs/judge/src", "reason.rs", '"Pinned",', '"Pinned", Self::New => "New",', None),
             # ClusterQuorums have this reason too.
-            ("operator/src", "reason.rs", '"QuorumLost"', '"Lost"', "Config reason QuorumLost"),
+            ("libs/judge/src", "reason.rs", '"QuorumLost"', '"Lost"', "Config reason QuorumLost"),
             ("operator/src", "clusters/health.rs", '"AllReady"', '"Ok"', "reason AllReady: is"),
             ("operator/src", "clusters/health.rs", '"Degraded"', '"Bad"', "condition Degraded"),
-            ("operator/src", "status/mod.rs", '"Stalled"', '"Stuck"', "condition Stalled: is"),
-            ("operator/src", "status/health.rs", '"PodsHealthy"', '"Ok"', "PodsHealthy: is gone"),
+            ("libs/judge/src", "status/mod.rs", '"Stalled"', '"Stuck"', "condition Stalled: is"),
+            ("libs/judge/src", "status/health.rs", '"PodsHealthy"', '"Ok"', "PodsHealthy: is gone"),
             ("libs/resolve/src", "problem.rs", '"TooLarge"', '"Big"', "reason TooLarge: is gone"),
         ]:
             self.check_copy(lambda _: names.conditions(self.folder), folder, name, case)
