@@ -128,10 +128,14 @@ impl Subject<'_> {
             Some(generated) if configs.len() > 1 => self.delete(generated).await,
             Some(generated) if !asks && !self.still_asks().await? => {
                 self.delete(generated).await?;
-                let note = "the workload is no longer protected. New pods use the ConfigMaps and \
-                    Secrets as they are now, and running pods keep their copies until they are \
-                    replaced, as by `kubectl rollout restart`";
-                self.tell("ProtectionEnded", note).await;
+                let WorkloadRef { kind, name, .. } = self.reference;
+                let target = format!("{kind:?}/{name} -n {}", self.namespace).to_lowercase();
+                let note = format!(
+                    "the workload is no longer protected. New pods use the ConfigMaps and Secrets \
+                     as they are now, and running pods keep their copies until they are replaced, \
+                     as by `kubectl rollout restart {target}`"
+                );
+                self.tell("ProtectionEnded", &note).await;
                 Ok(())
             }
             Some(generated)
