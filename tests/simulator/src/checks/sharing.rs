@@ -73,7 +73,9 @@ fn rejected_edit_stays(trace: &Trace) -> Result<(), String> {
             .heads()
             .flat_map(|(_, head)| &head.rollout_state.health.rejected);
         let is_doubted = records.any(|content| {
-            content.rollback.revision == revision && content.doubt == Some(Doubt::DuringRotation)
+            let is_about_it =
+                content.rollback.revision == revision || content.rollback.hash == *hash;
+            is_about_it && content.doubt == Some(Doubt::DuringRotation)
         });
         if rejected["badEdit"] != true || !is_unique || is_doubted {
             continue;
