@@ -158,6 +158,10 @@ impl Team<'_> {
         } else {
             self.write_settings(next);
             self.pass(gap);
+            if self.plan.sequel == Sequel::RotationBetween {
+                config::edit_secret(self.world);
+                self.pass(2);
+            }
             self.write_template(next);
         }
     }
@@ -170,6 +174,7 @@ impl Team<'_> {
             ..next
         };
         match sequel {
+            Sequel::RotationBetween => self.ends_on(next),
             Sequel::Nothing if self.plan.is_good() => self.ends_on(next),
             Sequel::Nothing => {
                 self.ends_on(Version {

@@ -31,6 +31,8 @@ pub enum Sequel {
     Rotation {
         after: u64,
     },
+    /// A new password comes just before the second write.
+    RotationBetween,
     /// Two new passwords while a bad deploy is stuck, and then its correction.
     RotationsWhileStuck,
 }
@@ -63,6 +65,63 @@ impl Rules {
 
 impl Plan {
     pub fn random() -> Self {
+        let plan = Self::even();
+        if dice::chance(0.2) {
+            plan.in_a_corner()
+        } else {
+            plan
+        }
+    }
+
+    /// Makes it one of the combinations that the judge has special rules for. Even draws need
+    /// hundreds of seeds for each.
+    fn in_a_corner(self) -> Self {
+        let new_key = Version {
+            needs: "new",
+            keys: "new",
+            quality: "good",
+            ..self.next
+        };
+        let settings_first = Self {
+            replicas: self.replicas.max(2),
+            next: new_key,
+            is_template_first: false,
+            gap: 12,
+            sequel: Sequel::Nothing,
+            ..self
+        };
+        dice::pick(&[
+            // The members crash on the settings, and nothing rolls those back.
+            Self {
+                shape: Shape::StatefulSet,
+                rules: Rules::Absent,
+                has_hook: false,
+                ..settings_first
+            },
+            // The old pods have rejected the settings, and a password is on trial without them.
+            Self {
+                rules: Rules::Canary,
+                has_hook: true,
+                sequel: Sequel::RotationBetween,
+                ..settings_first
+            },
+            // A new pod votes on bad settings before it has any files.
+            Self {
+                shape: Shape::Rolling,
+                rules: Rules::Quorum,
+                next: Version {
+                    image: self.next.image,
+                    quality: "crash",
+                    ..FIRST
+                },
+                is_template_first: self.is_template_first,
+                gap: 0,
+                ..settings_first
+            },
+        ])
+    }
+
+    fn even() -> Self {
         use Rules::{Absent, Canary, CanaryWithoutGate, Immediate, Quorum};
         let rules = dice::pick(&[
             Canary,
