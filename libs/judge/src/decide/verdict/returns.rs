@@ -292,7 +292,10 @@ impl<'a> Aftermath<'a> {
             Stage::Unready => down_for(pod) >= Times::STILL_DOWN,
             Stage::Ready | Stage::Resting | Stage::Stranded | Stage::Preparing => false,
         };
-        is_lasting && incident.from >= self.since
+        // A crash in the second of the rollback may be the one that has caused it.
+        let is_later =
+            incident.from > self.since || (incident.from == self.since && incident.exit.is_none());
+        is_lasting && is_later
     }
 
     /// Whether the content may be retried because the old content fails too. After the last such
@@ -365,10 +368,8 @@ impl<'a> Aftermath<'a> {
             witness.pod.health.start.running_since < Some(self.since)
                 && victims.is_none_or(|victims| victims.damage(witness.pod).is_none())
         };
-        let was_outage = self.witnesses.iter().any(has_recovered)
-            || self
-                .successors()
-                .any(|pod| self.has_struggled_to_start(pod));
+        let was_outage =
+            self.witnesses.iter().any(has_recovered) || self.has_a_successor_struggled();
         has_failed_too && was_outage
     }
 
@@ -406,9 +407,21 @@ impl<'a> Aftermath<'a> {
             || self.most_victims(|victim| {
                 victim.has_crashed_anew() || has_stayed_down(victim, patience(victim))
             })
-            || self
-                .successors()
-                .any(|pod| self.has_struggled_to_start(pod))
+            || self.has_a_successor_struggled()
+    }
+
+    /// Whether a successor has struggled to start on the old files. A new pod of a release may have
+    /// started on the rejected files instead.
+    fn has_a_successor_struggled(&self) -> bool {
+        let had_other_files = |witness: &Exposure<'_>| {
+            let health = &witness.pod.health;
+            health.origin.is_none() && health.first_start.is_some_and(|at| at < witness.since)
+        };
+        self.witnesses.iter().any(|witness| {
+            witness.pod.health.created_at >= self.since
+                && !had_other_files(witness)
+                && self.has_struggled_to_start(witness.pod)
+        })
     }
 
     /// Whether a pod with a sidecar has needed clearly more time or more attempts than usual to
