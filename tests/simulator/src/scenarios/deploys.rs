@@ -193,19 +193,25 @@ impl Team<'_> {
                 self.write_settings(corrected);
                 self.ends_on(corrected)
             }
-            Sequel::Outage { after } => {
+            Sequel::Outage { after, seconds } => {
                 self.pass(after);
                 Database::accept(&[], Login::InProbe);
-                self.pass(35);
+                self.pass(seconds);
                 Database::accept(&[&config::password(self.world)], Login::InProbe);
                 self.ends_on(next)
             }
             Sequel::Rotation { after } => {
                 self.pass(after);
                 config::edit_secret(self.world);
-                self.ends_on(next)?;
                 self.world.trace.count("rotations during a deploy");
-                Ok(())
+                // Earlier files would unblock the controller, but no pod gets an older password.
+                let may_come_first = after == 0 || self.plan.has_faults;
+                let may_stay_stuck = may_come_first && self.plan.blocks_its_controller();
+                let end = self.ends_on(next);
+                if may_stay_stuck && invariants::is_told_as_broken(self.world) {
+                    return Ok(());
+                }
+                end
             }
             Sequel::RotationsWhileStuck => {
                 for _ in 0..2 {

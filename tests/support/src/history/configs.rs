@@ -117,9 +117,17 @@ pub fn files_forward(history: &[Entry]) -> Result<(), String> {
             .strip_prefix("rejected by a reload hook")?;
         report["config"].as_str().zip(report["revision"].as_i64())
     });
+    let refused: BTreeSet<_> = refused.collect();
+    let applied = stored(history, "ConfigReplica").filter_map(|(report, _)| {
+        let report = &report["spec"];
+        let of = report["config"].as_str().zip(report["revision"].as_i64());
+        of.zip(report["pod"].as_str())
+            .filter(|_| report["state"] == "Applied")
+    });
+    let applied: BTreeSet<_> = applied.collect();
     let candidates: BTreeSet<_> = revisions(history, CANDIDATE_TYPE)
         .map(|one| (one.config, one.number))
-        .chain(refused)
+        .chain(refused.iter().copied())
         .collect();
     let (mut highest, fallbacks) = (BTreeMap::new(), fallbacks(history));
     for seen in files(history) {
@@ -127,8 +135,12 @@ pub fn files_forward(history: &[Entry]) -> Result<(), String> {
             continue;
         };
         let highest = highest.entry((&seen.pod, &seen.config)).or_insert(0);
-        let may_follow =
-            number >= *highest || fallbacks.contains(&(seen.config.as_str(), *highest, number));
+        // A revision that a refused one has replaced during its hook has never been in force.
+        let was_overtaken = refused.contains(&(seen.config.as_str(), *highest + 1))
+            && !applied.contains(&((seen.config.as_str(), *highest), seen.pod.as_str()));
+        let may_follow = number >= *highest
+            || was_overtaken
+            || fallbacks.contains(&(seen.config.as_str(), *highest, number));
         require!(may_follow, "after revision {highest}: {seen:?}");
         if !candidates.contains(&(seen.config.as_str(), number)) {
             *highest = number;

@@ -36,6 +36,10 @@ fn holds(status: &Value, type_: &str) -> bool {
     conditions.any(|one| one["type"] == type_ && one["status"] == "True")
 }
 
+pub fn is_told_as_broken(world: &World) -> bool {
+    !holds(&status(world), "Ready")
+}
+
 /// Whether all pods have the newest password (`PasswordLost`).
 pub fn have_password(world: &World) -> bool {
     let password = config::password(world);
@@ -172,7 +176,10 @@ impl Monitor {
             ("down-longer", keeps_serving && !seen.down.is_zero()),
             (
                 "good-deploy-fails",
-                is_plain_deploy && plan.gap == 0 && !seen.stalled.is_zero(),
+                is_plain_deploy
+                    && plan.gap == 0
+                    && !plan.blocks_its_controller()
+                    && !seen.stalled.is_zero(),
             ),
             (
                 "release-starts-on-old-files",

@@ -27,6 +27,7 @@ pub enum Sequel {
     },
     Outage {
         after: u64,
+        seconds: u64,
     },
     Rotation {
         after: u64,
@@ -164,6 +165,15 @@ impl Plan {
         }
     }
 
+    /// Whether the old members of a StatefulSet all crash on the new settings. Its controller then
+    /// stands still without Quorate too.
+    pub fn blocks_its_controller(self) -> bool {
+        self.shape == Shape::StatefulSet
+            && !self.has_hook
+            && !self.rules.is_canary()
+            && !self.next.keys.contains(FIRST.needs)
+    }
+
     pub fn is_good(self) -> bool {
         self.next.quality == "good"
     }
@@ -176,7 +186,9 @@ impl Plan {
                 json!({"strategy": "Canary", "steps": [{"pods": 1, "bakeTime": "15s"}]})
             }
             Rules::Immediate => json!({"bakeTime": "15s", "gates": gates}),
-            Rules::Quorum => json!({"strategy": "Quorum", "bakeTime": "15s", "gates": gates}),
+            Rules::Quorum => json!({
+                "strategy": "Quorum", "bakeTime": "15s", "gates": gates, "progressDeadline": "10m",
+            }),
             Rules::Absent => Value::Null,
         }
     }
@@ -197,7 +209,10 @@ fn sequel(next: Version) -> Sequel {
             Nothing,
             Rotation { after: soon },
             Rotation { after: soon },
-            Outage { after: soon },
+            Outage {
+                after: soon,
+                seconds: dice::pick(&[35, 200]),
+            },
         ]
     } else if next.needs == FIRST.needs {
         &[Nothing; 4]
