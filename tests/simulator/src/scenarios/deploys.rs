@@ -205,7 +205,8 @@ impl Team<'_> {
                 config::edit_secret(self.world);
                 self.world.trace.count("rotations during a deploy");
                 // Earlier files would unblock the controller, but no pod gets an older password.
-                let may_come_first = after == 0 || self.plan.has_faults;
+                let has_begun = self.plan.is_template_first && self.plan.gap > 0;
+                let may_come_first = !has_begun || after == 0 || self.plan.has_faults;
                 let may_stay_stuck = may_come_first && self.plan.blocks_its_controller();
                 let end = self.ends_on(next);
                 if may_stay_stuck && invariants::is_told_as_broken(self.world) {

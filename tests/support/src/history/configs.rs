@@ -112,10 +112,14 @@ fn fallbacks(history: &[Entry]) -> BTreeSet<(&str, i64, i64)> {
 pub fn files_forward(history: &[Entry]) -> Result<(), String> {
     let refused = stored(history, "ConfigReplica").filter_map(|(report, _)| {
         let report = &report["spec"];
-        report["message"]
-            .as_str()?
-            .strip_prefix("rejected by a reload hook")?;
-        report["config"].as_str().zip(report["revision"].as_i64())
+        let message = report["message"].as_str().unwrap_or_default();
+        // A pod whose hook refuses the old files too returns to the new ones, and reports the error.
+        let has_failed =
+            message.starts_with("rejected by a reload hook") || report["reloadError"].is_string();
+        report["config"]
+            .as_str()
+            .zip(report["revision"].as_i64())
+            .filter(|_| has_failed)
     });
     let refused: BTreeSet<_> = refused.collect();
     let applied = stored(history, "ConfigReplica").filter_map(|(report, _)| {

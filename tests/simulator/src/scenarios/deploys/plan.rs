@@ -67,7 +67,7 @@ impl Rules {
 impl Plan {
     pub fn random() -> Self {
         let plan = Self::even();
-        if dice::chance(0.2) {
+        if dice::chance(0.25) {
             plan.in_a_corner()
         } else {
             plan
@@ -97,6 +97,18 @@ impl Plan {
                 shape: Shape::StatefulSet,
                 rules: Rules::Absent,
                 has_hook: false,
+                ..settings_first
+            },
+            // A password comes while such members are being replaced.
+            Self {
+                shape: Shape::StatefulSet,
+                rules: Rules::Absent,
+                has_hook: false,
+                replicas: 3,
+                is_template_first: true,
+                gap: 2,
+                sequel: Sequel::Rotation { after: 6 },
+                has_faults: false,
                 ..settings_first
             },
             // The old pods have rejected the settings, and a password is on trial without them.
