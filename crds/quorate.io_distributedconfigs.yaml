@@ -2802,7 +2802,7 @@ spec:
                     maxLength: 32768
                     type: string
                   reason:
-                    description: What has brought it back, as one word such as OutageOver.
+                    description: What has brought it back, as one word such as `OutageOver`.
                     maxLength: 32768
                     type: string
                   revision:

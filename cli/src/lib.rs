@@ -125,7 +125,7 @@ pub async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) 
             _ => commands::preview::run(cluster, printer, options).await,
         },
         Command::Rollback(options) => rollback::rollback(of_config(&options.name), options).await,
-        Command::Undo(options) => rollback::undo(of_config(&options.name), options).await,
+        Command::Undo(options) => Box::pin(rollback::undo(of_config(&options.name), options)).await,
         Command::Protect(options) => commands::protect::run(cluster, printer, options).await,
         Command::Erase(options) => commands::erase::run(cluster, printer, options).await,
         Command::Import(options) => import::run(cluster, printer, options).await,

@@ -65,7 +65,7 @@ pub struct Returned {
 pub struct ReturnStatus {
     /// The revision in which the change was rolled back.
     pub revision: i64,
-    /// What has brought it back, as one word such as OutageOver.
+    /// What has brought it back, as one word such as `OutageOver`.
     pub reason: String,
     /// The same for people.
     pub message: String,

@@ -216,7 +216,7 @@ impl Store {
         let sources = references.into_iter().flatten().filter_map(of_source);
         let selected = inner.selected.get(key).into_iter();
         let members = selected.flat_map(|selected| selected.members.values());
-        // Of two writes in one second, the one that is no Secret says more, since its keys are shown.
+        // Of two writes in one second, a Secret says less, because its keys are never shown.
         sources
             .chain(members.filter_map(|member| member.changed.clone()))
             .chain(of_config(key))

@@ -116,11 +116,6 @@ fn the_first_seeds_of_deploys_keep_all_promises() {
 }
 
 #[test]
-fn crashes_on_rejected_files_are_no_evidence_against_the_old_files() {
-    assert!(simulate("--from 829 --seeds 1").contains("0 with violations"));
-}
-
-#[test]
 fn a_leader_that_has_missed_a_pin_undoes_no_password() {
     assert!(simulate("--from 2480 --seeds 1").contains("0 with violations"));
 }

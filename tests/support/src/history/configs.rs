@@ -113,7 +113,7 @@ pub fn files_forward(history: &[Entry]) -> Result<(), String> {
     let refused = stored(history, "ConfigReplica").filter_map(|(report, _)| {
         let report = &report["spec"];
         let message = report["message"].as_str().unwrap_or_default();
-        // A pod whose hook refuses the old files too returns to the new ones, and reports the error.
+        // A pod whose hook refuses the old files too returns to the new ones, with an error.
         let has_failed =
             message.starts_with("rejected by a reload hook") || report["reloadError"].is_string();
         report["config"]

@@ -142,6 +142,7 @@ impl Verdict {
 
 /// The progress of a candidate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Progress {
     /// The number of pods that take part.
     pub total: usize,

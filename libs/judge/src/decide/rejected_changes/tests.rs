@@ -218,12 +218,11 @@ fn no_other_module_writes_the_records() {
         if name == "rejected_changes" || name == "tests" {
             continue;
         }
-        match fs::read_dir(&path) {
-            Ok(entries) => paths.extend(entries.map(|entry| entry.unwrap().path())),
-            Err(_) => {
-                let writes = writes_in(&fs::read_to_string(&path).unwrap());
-                assert_eq!(writes, [""; 0], "{}", path.display());
-            }
+        if let Ok(entries) = fs::read_dir(&path) {
+            paths.extend(entries.map(|entry| entry.unwrap().path()));
+        } else {
+            let writes = writes_in(&fs::read_to_string(&path).unwrap());
+            assert_eq!(writes, [""; 0], "{}", path.display());
         }
     }
 }
