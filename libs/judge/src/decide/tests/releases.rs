@@ -687,21 +687,21 @@ fn a_verdict_of_old_pods_fails_no_tool_before_their_successors_exist() {
 
 #[test]
 fn a_crash_in_the_second_of_the_rollback_is_no_failure_of_the_old_files() {
-    let published = |seconds_later: i64| {
+    let reason = |seconds_later: i64| {
         let mut web = Web::new(&json!({"gates": [{"name": "ready", "podsReady": {}}]}));
         web.write("new").apply("a1", 2).apply("a2", 2).crash("a1");
         assert!(web.is_rolled_back());
         let (crashed_at, mut health) = (web.now() + seconds_later, web.pod("a1").health.clone());
         let last = health.incidents.last_mut().unwrap();
         (last.from, last.until, last.seen_at) = (crashed_at, Some(crashed_at), crashed_at);
-        last.exit.as_mut().unwrap().started_at = crashed_at;
-        health.is_backing_off = true;
+        (health.is_backing_off, health.usual) = (true, Some(quorate_crds::StartUp::default()));
         for name in ["a1", "a2"] {
             let pod = web.apply(name, 3).pod(name);
             (pod.ready, pod.health) = (false, health.clone());
         }
-        web.after(1).published().to_owned()
+        let returned = &web.after(1).head.rollout_state.health.returned;
+        returned.as_ref().map(|returned| returned.reason)
     };
-    assert_eq!(published(0), "old");
-    assert_eq!(published(1), "new");
+    assert_eq!(reason(0), None);
+    assert_eq!(reason(1), Some(quorate_crds::ReturnReason::OldContentFails));
 }
