@@ -124,9 +124,10 @@ async fn require(
         }
     }
     let advice = match support {
-        Support::Enabled => {
-            &format!("try again, or see the events of `kubectl describe {argument}`")
-        }
+        Support::Enabled => &format!(
+            "try again, or see the events of `kubectl describe {argument} -n {}`",
+            cluster.namespace
+        ),
         _ => support.text(),
     };
     Err(CliError::not_found(format!(
