@@ -138,7 +138,7 @@ fn selected(
     let is_missing = |name: &&String| registers.iter().all(|register| register.name != **name);
     if let Some(unknown) = options.registers.iter().find(is_missing) {
         return Err(CliError::not_found(format!(
-            "register {namespace}/{unknown} has no member in ClusterQuorum {set}: see kubectl quorate clusterquorum members list {set}"
+            "register {namespace}/{unknown} has no member in ClusterQuorum {set}: see kubectl quorate clusterquorum members list {set} -n {namespace}"
         )));
     }
     if !options.registers.is_empty() {

@@ -58,9 +58,10 @@ pub fn on_reloads(
     if is_restarted(config, workload, object) || reloads(template) {
         return None;
     }
+    let namespace = config.namespace().unwrap_or_default();
     Some(format!(
         "how does the application learn of new files? A checksum annotation is not enough, because new pods start with the published revision.\n\
-         - If it reads them only at its start, leave out adopt, and give the workload quorate.io/protect: see `kubectl quorate protect {workload}`. Or add a selector and restart: {{workloads: [{{kind: {kind}, name: {}}}]}} to the spec of {name}, and set workloads.enabled in Quorate's chart.\n\
+         - If it reads them only at its start, leave out adopt, and give the workload quorate.io/protect: see `kubectl quorate protect {workload} -n {namespace}`. Or add a selector and restart: {{workloads: [{{kind: {kind}, name: {}}}]}} to the spec of {name}, and set workloads.enabled in Quorate's chart.\n\
          - If it reloads on a signal or a request, give its pods quorate.io/notify-signal or quorate.io/notify-http.\n\
          - If it watches them, give its pods quorate.io/watches-files: \"true\".",
         workload.name

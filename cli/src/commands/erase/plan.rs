@@ -413,7 +413,7 @@ fn reasons_to_keep(holder: &Holder, holders: &[Holder], users: &Users) -> Vec<St
     };
     let reason = match &holder.role {
         Role::Head(config, _) => {
-            format!("it is published, and `kubectl quorate status {config}` says why")
+            format!("it is published, and the status of dcfg/{config} says why")
         }
         Role::Revision(config, revision) if is_published(config, *revision) => {
             "it is the published revision".to_owned()

@@ -311,7 +311,7 @@ async fn commands_take_a_workload_for_its_config() {
     env.says(
         "status deploy/front",
         2,
-        &["`kubectl quorate protect deployment/front`"],
+        &["`kubectl quorate protect deployment/front -n "],
     )
     .await;
     env.protect().await;
