@@ -39,6 +39,9 @@ pub struct Account {
     /// What a person should do.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
+    /// Whether `next` is only there because a wait is late. Such a wait may still end by itself.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub late: bool,
     /// How to roll the change back, if it has changed the pod template. Quorate cannot do that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub way_back: Option<String>,
@@ -97,6 +100,12 @@ pub struct Account {
 }
 
 impl Account {
+    /// The next step, unless it is only the advice for a wait that is late.
+    #[must_use]
+    pub fn required_step(&self) -> Option<&str> {
+        self.next.as_deref().filter(|_| !self.late)
+    }
+
     /// An account that says nothing but its state.
     #[must_use]
     pub const fn new(state: WorkloadState, since: Time) -> Self {
@@ -108,6 +117,7 @@ impl Account {
             change: None,
             cause: None,
             next: None,
+            late: false,
             way_back: None,
             judged: None,
             bake: None,
@@ -396,6 +406,19 @@ pub struct ChangedSource {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub keys: Vec<String>,
+}
+
+impl ChangedSource {
+    /// The objects that a person must edit to correct it. A shared config has no values of its own,
+    /// unless its layers are inline.
+    #[must_use]
+    pub fn editable(&self) -> &[String] {
+        if self.origins.is_empty() {
+            std::slice::from_ref(&self.name)
+        } else {
+            &self.origins
+        }
+    }
 }
 
 impl fmt::Display for ChangedSource {

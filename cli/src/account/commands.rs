@@ -22,7 +22,7 @@ impl Subject {
             (Action::Retry, _) => format!("{subject} is tried again"),
             (Action::Promote, _)
                 if let (WorkloadState::Waiting, Some(next)) =
-                    (self.account.state, &self.account.next) =>
+                    (self.account.state, self.account.required_step()) =>
             {
                 format!("{subject} skips its trial, but reaches the pods only when you {next}")
             }

@@ -67,7 +67,7 @@ fn reported_state(account: &Account) -> WorkloadState {
     match account.state {
         Failing if has_failed_change && old_pods_suffice => Halted,
         Halted | Held | TakenBack if most_are_down => Failing,
-        Trying | RollingOut if most_are_down && account.next.is_some() => Failing,
+        Trying | RollingOut if most_are_down && account.required_step().is_some() => Failing,
         state => state,
     }
 }

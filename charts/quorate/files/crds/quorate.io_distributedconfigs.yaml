@@ -1935,6 +1935,9 @@ spec:
                     maxItems: 256
                     type: array
                     x-kubernetes-list-type: atomic
+                  late:
+                    description: Whether `next` is only there because a wait is late. Such a wait may still end by itself.
+                    type: boolean
                   next:
                     description: What a person should do.
                     maxLength: 32768

@@ -61,6 +61,10 @@ impl Grounds {
         for gate in gates.iter().filter(|gate| gate.pods_ready.is_none()) {
             grounds.add_gate(gate, checks.iter().find(|check| check.name == gate.name));
         }
+        if passed::was_cut_short(head) {
+            let gap = "the full bake time of its steps (it has cured failing pods)";
+            grounds.gaps.push(gap.into());
+        }
         if inputs.workload.is_some() && !gates.iter().any(Gate::compares) {
             let gap = "error rates (the pods declare no metrics)";
             grounds.gaps.push(gap.into());
@@ -169,6 +173,9 @@ mod tests {
         assert_ne!(grounds(&undone, undone.inputs(), Answer), "");
         undone.head.decided_at = undone.inputs().now;
         assert_eq!(grounds(&undone, undone.inputs(), Answer), "");
+        let (revision, step) = (bare.head.revision, 0);
+        bare.head.rollout_state.health.cure = Some(quorate_crds::Cure { revision, step });
+        assert!(grounds(&bare, bare.inputs(), Answer).contains("not by the full bake time"));
         bare.head.restored = Some(1);
         let of_rollback = grounds(&bare, bare.inputs(), Answer);
         assert_eq!(of_rollback, "");

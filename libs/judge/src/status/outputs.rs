@@ -195,7 +195,8 @@ impl<'a> Verdict<'a> {
 /// The standing of a workload that has yet to finish with an output. A workload that is paused, or
 /// has a partition, waits without a deadline, and so awaits a person.
 fn in_progress(account: &Account) -> Standing {
-    if account.state.needs_person() || account.state == State::Waiting && account.next.is_some() {
+    let is_paused = account.state == State::Waiting && account.required_step().is_some();
+    if account.state.needs_person() || is_paused {
         Standing::AwaitsPerson
     } else {
         Standing::Trying
@@ -298,11 +299,12 @@ fn origin(writer: &DistributedConfig) -> String {
     });
     let sources = change.into_iter().flat_map(|change| &change.sources);
     let names: Vec<_> = sources
-        .map(|source| match (&source.layer, source.name == own) {
+        .flat_map(|source| source.editable().iter().map(|name| (name, &source.layer)))
+        .map(|(name, layer)| match (layer, *name == own) {
             (Some(layer), true) => format!("layer {layer} of {own}"),
-            (Some(layer), false) => format!("{} (layer {layer} of {own})", source.name),
+            (Some(layer), false) => format!("{name} (layer {layer} of {own})"),
             (None, true) => own.clone(),
-            (None, false) => format!("{} (a source of {own})", source.name),
+            (None, false) => format!("{name} (a source of {own})"),
         })
         .collect();
     if names.is_empty() {

@@ -22,13 +22,16 @@ pub(super) fn failure(
     let is_current = |at: jiff::Timestamp| {
         at >= head.decided_at && inputs.seconds_since(at).cast_signed() < Times::GATE_ANSWER_AGE
     };
+    // The last answer of the new pods outlasts a candidate that was rolled back or withdrawn.
+    let rollouts = &head.rollout_state;
+    let has_candidate_left = rollouts.rollout.is_none() && rollouts.highest > head.revision;
     let fails = |state: &GateState| {
         // A gate that has never passed may not fit a protected workload.
         let is_trusted = inputs.workload.is_none() || state.has_passed;
         let old_pods_fail =
             (state.old).is_some_and(|old| old.failing_since.is_some() && is_current(old.at));
-        let new_pods_fail =
-            matches!(state.last, Some((at, Err(GateError::Failing(_)))) if is_current(at));
+        let new_pods_fail = !has_candidate_left
+            && matches!(state.last, Some((at, Err(GateError::Failing(_)))) if is_current(at));
         !state.is_blind && ((is_trusted && old_pods_fail) || new_pods_fail)
     };
     let rollout = rollout_of(&config.spec);

@@ -141,7 +141,7 @@ impl<'a> Terms<'a> {
             let mut all: Vec<_> = change
                 .sources
                 .iter()
-                .flat_map(editable)
+                .flat_map(ChangedSource::editable)
                 .map(String::as_str)
                 .collect();
             all.dedup();
@@ -157,16 +157,6 @@ impl<'a> Terms<'a> {
 
     pub fn command(&self, verb: &str) -> String {
         format!("`kubectl quorate {verb} {}`", self.target)
-    }
-}
-
-/// The objects that a person must edit to correct a source. A shared config has no values of its
-/// own, unless its layers are inline.
-fn editable(source: &ChangedSource) -> &[String] {
-    if source.origins.is_empty() {
-        std::slice::from_ref(&source.name)
-    } else {
-        &source.origins
     }
 }
 

@@ -47,7 +47,7 @@ impl Wait<'_> {
         if is_on_trial && account.actions.contains(&WorkloadAction::Undo) {
             next += &format!(", or roll the change back with {}", terms.command("undo"));
         }
-        account.next = Some(next);
+        (account.next, account.late) = (Some(next), true);
         None
     }
 

@@ -43,6 +43,7 @@ fn only_a_verdict_on_the_output_counts() {
     let (own, other, plain) = ("secret/merged", "configmap/other", json!({}));
     let behind = json!({"observedSources": {"Secret shop/merged": "9"}});
     let paused = json!({"account": {"next": "resume it"}});
+    let late = json!({"account": {"next": "look at the Job", "late": true}});
     let lacking = json!({"waitingSources": ["Secret shop/merged"]});
     let history = json!({"history": [change(other, "Passed"), change(own, "TakenBack")]});
     let overtaken = json!({"waitingSources": ["Secret shop/merged"], "account": history});
@@ -56,6 +57,7 @@ fn only_a_verdict_on_the_output_counts() {
         ("Stable", own, "Passed", &behind, Some(Unseen)),
         ("Waiting", own, "Waiting", &plain, Some(Trying)),
         ("Waiting", own, "Waiting", &paused, Some(AwaitsPerson)),
+        ("Waiting", own, "Waiting", &late, Some(Trying)),
         ("Trying", own, "Trying", &plain, Some(Trying)),
         ("RollingOut", own, "Passed", &plain, Some(Trying)),
         ("TakenBack", own, "TakenBack", &lacking, Some(RolledBack)),
@@ -123,4 +125,18 @@ fn only_an_output_that_is_live_by_default_is_named() {
             count
         );
     }
+}
+
+#[test]
+fn the_origin_of_an_output_is_the_object_behind_a_shared_config() {
+    let source =
+        json!({"name": "dcfg/defaults", "layer": "base", "origins": ["configmap/company"]});
+    let change = json!({"time": TIME, "outcome": "Untried", "sources": [source], "to": {"template": "", "revision": 2}});
+    let account = json!({"state": "Stable", "since": TIME, "summary": "", "serving": "", "desired": 0, "change": change});
+    let mut writer = writer();
+    writer.status = from_value(json!({"revision": 2, "account": account})).unwrap();
+    assert_eq!(
+        origin(&writer),
+        "configmap/company (layer base of dcfg/app)"
+    );
 }

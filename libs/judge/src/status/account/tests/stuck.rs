@@ -1,6 +1,6 @@
 //! What the status says while a change is stuck.
 
-use quorate_crds::{PodVersion, WorkloadState as State};
+use quorate_crds::{DistributedConfig, PodVersion, WorkloadState as State};
 
 use super::story::{OLD, Story, worker};
 use crate::{
@@ -11,7 +11,8 @@ use crate::{
             PUBLISHED,
         },
     },
-    observed::health::PodHealth,
+    observed::{GateError, health::PodHealth},
+    status::requests,
 };
 
 /// An edit whose first pod was created at once, and stays as `amend` leaves it.
@@ -51,6 +52,21 @@ fn a_bake_time_is_a_wait_that_is_on_time() {
 }
 
 #[test]
+fn a_gate_that_prolongs_a_trial_is_named() {
+    let mut story = Story::edit().canary(20, ("new", Serving(10)));
+    story.shop = story.shop.asked(Some(true), None);
+    let suspect = Err(GateError::Suspect("the errors may be a burst".into()));
+    let at = story.shop.inputs().now;
+    story.shop.gates.get_mut("site").unwrap().last = Some((at, suspect));
+    let late = story.canary(150, ("new", Serving(160)));
+    assert!(
+        next(&late).contains("quorate gates"),
+        "{:?}",
+        late.account()
+    );
+}
+
+#[test]
 fn the_node_of_a_late_pod_is_named() {
     let story = with_waiting_pod(|health| {
         health.created_at = health.created_at.min(PUBLISHED);
@@ -86,6 +102,7 @@ fn a_late_release_names_its_job_and_a_late_trial_its_workload() {
         assert_eq!(next(&on_time), "");
         let late = on_time.then(120, &[OLD; 3]);
         assert!(next(&late).contains(expected), "{}", next(&late));
+        assert_eq!(late.account().required_step(), None, "it may still end");
     }
 }
 
@@ -101,6 +118,18 @@ fn the_count_of_pods_says_if_their_requests_fail() {
     assert!(serving(false, 0).ends_with(", but gate site fails"));
     assert!(!serving(false, 600).contains("fails"));
     assert!(!serving(true, 0).contains("fails"));
+}
+
+#[test]
+fn the_failing_requests_of_a_candidate_leave_with_it() {
+    let mut shop = Story::at_rest().shop.asked(Some(true), None);
+    let at = shop.inputs().now;
+    let failing = Err(GateError::Failing("9 of 10 requests failed".into()));
+    shop.gates.get_mut("site").unwrap().last = Some((at, failing));
+    let config = DistributedConfig::new("web", shop.spec.clone());
+    assert!(requests::failure(&config, &shop.head, &shop.inputs()).is_some());
+    shop.head.rollout_state.highest = shop.head.revision + 1;
+    assert_eq!(requests::failure(&config, &shop.head, &shop.inputs()), None);
 }
 
 #[test]

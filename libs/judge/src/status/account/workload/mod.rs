@@ -34,7 +34,7 @@ use crate::{
         pods::{Row, Sides, starts, working_times},
         sources::Hold,
     },
-    observed::{Log, ObservedWorkload, SourceWrite, protections::HelmRevision},
+    observed::{GateState, Log, ObservedWorkload, SourceWrite, protections::HelmRevision},
     status::{ConditionSet, Findings, LackingSource, count, grounds},
 };
 
@@ -140,12 +140,14 @@ impl Facts<'_> {
             _ => None,
         };
         let is_lacking = reading.about == About::Lacking;
+        let is_in_doubt = tried.is_some() && self.inputs.gates.values().any(GateState::is_suspect);
+        let hold = self.lacking().filter(|_| is_lacking).find_map(of_hold);
         Wait {
             inputs: self.inputs,
             timer: tried.map(|tried| now + self.sides().needed - tried.cast_signed()),
             restarts: self.restart.map_or(&[], std::slice::from_ref),
             reader: None,
-            other: self.lacking().filter(|_| is_lacking).find_map(of_hold),
+            other: hold.or_else(|| is_in_doubt.then_some(Advice::AskGates)),
         }
     }
 
