@@ -83,6 +83,11 @@ impl Trace {
         *self.counts.entry(what).or_default() += 1;
     }
 
+    /// Whether this has happened.
+    pub fn has_counted(&self, what: &str) -> bool {
+        self.counts.contains_key(what)
+    }
+
     /// Records a fault or a command.
     pub fn note(&mut self, what: &'static str, detail: &str) {
         self.count(what);

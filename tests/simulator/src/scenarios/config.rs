@@ -104,7 +104,9 @@ pub fn is_reconciled(world: &World) -> Result<(), String> {
         status["observedGeneration"] == config["metadata"]["generation"],
         "old status {status}"
     );
-    if is_invalid && status["revision"].is_null() {
+    // A restore of etcd may take the published Secret away, while the status keeps its revision.
+    let is_head_lost = world.trace.has_counted("fault: etcd restored") && head(world).is_err();
+    if is_invalid && (status["revision"].is_null() || is_head_lost) {
         return Ok(());
     }
     let head = head(world)?;

@@ -133,6 +133,12 @@ pub fn files_forward(history: &[Entry]) -> Result<(), String> {
         .map(|one| (one.config, one.number))
         .chain(refused.iter().copied())
         .collect();
+    let last_reports = stored(history, "ConfigReplica").filter_map(|(report, is_deleted)| {
+        let report = &report["spec"];
+        let of = report["config"].as_str().zip(report["pod"].as_str());
+        of.zip(report["revision"].as_i64()).filter(|_| is_deleted)
+    });
+    let last_reports: BTreeMap<_, _> = last_reports.collect();
     let (mut highest, fallbacks) = (BTreeMap::new(), fallbacks(history));
     for seen in files(history) {
         let Some((number, _)) = seen.set else {
@@ -142,7 +148,11 @@ pub fn files_forward(history: &[Entry]) -> Result<(), String> {
         // A revision that a refused one has replaced during its hook has never been in force.
         let was_overtaken = refused.contains(&(seen.config.as_str(), *highest + 1))
             && !applied.contains(&((seen.config.as_str(), *highest), seen.pod.as_str()));
+        // A pod that is deleted during its hook cannot report the refusal.
+        let is_unreported =
+            last_reports.get(&(seen.config.as_str(), seen.pod.as_str())) == Some(&number);
         let may_follow = number >= *highest
+            || is_unreported
             || was_overtaken
             || fallbacks.contains(&(seen.config.as_str(), *highest, number));
         require!(may_follow, "after revision {highest}: {seen:?}");
