@@ -78,7 +78,7 @@ impl ReturnRule {
         let (budget, serves, overrides, is_fresh_start, because) = match reason {
             Reason::OutageOver                 => (Once,                   ALL,        Refusal, false, "the pods without it had failed too, and all pods are healthy again"),
             Reason::OldFilesDidNotHelp         => (Once,                   SIDECAR,    Refusal, false, "the old files did not cure the failed pods, and all pods are healthy now"),
-            Reason::GateRecovered              => (Once,                   CONFIG,     Failure, false, "a gate went on failing with the old files, and passes now"),
+            Reason::GateRecovered              => (Once,                   ALL,        Failure, false, "a gate went on failing with the old files, and passes now"),
             Reason::RecoveredWithIt            => (Once,                   ALL,        Failure, false, "a failed pod has recovered while it still had the change"),
             Reason::StartMayHaveFailedByChance => (Retries(2),             FIXED,      Failure, false, "its pods had failed only to start, which can happen by chance"),
             Reason::OldContentFails            => (Excuses,                ALL,        Refusal, false, "the pods fail without it too"),

@@ -231,6 +231,23 @@ fn content_returns_when_it_may_be_innocent() {
 }
 
 #[test]
+fn content_returns_when_its_gate_has_failed_on_the_old_content_too() {
+    let returns = |old_pod_passes: bool, ready_for: i64| {
+        let mut shop = rolled_back(Shop::new(Recreate, 1), Doing::Crashed(1));
+        let rejected = &mut shop.head.rollout_state.health.rejected[0];
+        rejected.cause = Some(quorate_crds::RollbackCause::Gate);
+        rejected.standing = ContentStanding::Final;
+        let shop = shop.after(40).asked(None, Some(old_pod_passes));
+        let shop = shop.after(60).with(&[("old", Serving(60 + ready_for))]);
+        returns_as(shop.asked(None, Some(true)))
+    };
+    assert_eq!(returns(false, 30), Some(Retried));
+    assert_eq!(returns(true, 30), None, "the rollback has cured it");
+    assert_eq!(returns(false, 5), None, "the pod was warming up");
+    assert_eq!(returns(false, -5), None, "a restart has cured it");
+}
+
+#[test]
 fn still_older_content_is_tried_only_soon_and_after_a_rejected_secret() {
     let next = |seconds, source: &str| {
         let mut shop = rolled_back(Shop::new(Surge, 1), Doing::Crashed(1)).after(seconds);

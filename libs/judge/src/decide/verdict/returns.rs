@@ -25,7 +25,7 @@ use crate::{
         },
         rejected_changes::{LAST_EXCUSE, is_secret, may_return},
     },
-    observed::{Pod, Succession, health::Incident},
+    observed::{GateState, Pod, Succession, health::Incident},
 };
 
 /// Whether these failures do not roll the published content back, because the old content has
@@ -330,7 +330,7 @@ impl<'a> Aftermath<'a> {
             ),
             (
                 ReturnReason::GateRecovered,
-                self.has_outlasted_a_gate_failure(),
+                self.has_outlasted_a_gate_failure() || self.has_a_successor_outlasted_one(),
             ),
         ];
         let (reason, _) =
@@ -371,6 +371,29 @@ impl<'a> Aftermath<'a> {
         let was_outage =
             self.witnesses.iter().any(has_recovered) || self.has_a_successor_struggled();
         has_failed_too && was_outage
+    }
+
+    /// The same for a protected workload, whose rollback replaces the pods: a gate has failed on a
+    /// pod that had long been ready with the old content, and passes on the same container now.
+    fn has_a_successor_outlasted_one(&self) -> bool {
+        let inputs = self.case.inputs;
+        let has_met_outage = |gate: &GateState| {
+            let failed_at = (gate.old_failed_at).filter(|at| gate.old_passed_at > Some(*at));
+            let Some(settled_at) = failed_at.map(|at| at.as_second() - Times::GRACE) else {
+                return false;
+            };
+            let was_ready = |witness: &Exposure<'_>| {
+                let start = witness.pod.health.start;
+                start.ready.is_some_and(|ready| ready.at <= settled_at)
+                    && start.running_since <= Some(settled_at)
+            };
+            settled_at >= self.since && self.witnesses.iter().any(was_ready)
+        };
+        let is_recent = inputs.now.as_second() - self.since < inputs.times.observation();
+        inputs.workload.is_some()
+            && is_recent
+            && self.cause == RollbackCause::Gate
+            && inputs.gates.values().any(has_met_outage)
     }
 
     /// Whether the pods with a sidecar have shown since the rollback that the change was not what
