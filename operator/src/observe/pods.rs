@@ -117,6 +117,7 @@ pub fn rollout_inputs(
             report.lamport = 0;
         }
     }
+    let oldest_starting_pod = store.starting_pods.oldest_of(&key);
     let volume_pods = store.volume_pods(&key).into_iter();
     let notified_revisions = volume_pods
         .filter_map(|pod| Some((pod.uid.clone(), pod.notified_revision(&key.name)?)))
@@ -151,7 +152,8 @@ pub fn rollout_inputs(
         without_access: starting_pods::without_access(store, config),
         victims: health.and_then(|health| health.victims.clone()),
         has_lost_pods: store.has_lost_pods(&key),
-        has_starting_pods: store.starting_pods.ask_for(&key),
+        has_starting_pods: oldest_starting_pod.is_some(),
+        oldest_starting_pod,
         starting: store.starting_pods.templates(config),
         compares_error_rates: config
             .spec

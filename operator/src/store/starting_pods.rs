@@ -112,12 +112,17 @@ impl StartingPods {
     /// Whether a pod asks for this config.
     #[must_use]
     pub fn ask_for(&self, config: &Key) -> bool {
+        self.oldest_of(config).is_some()
+    }
+
+    /// The name of the oldest pod that asks for this config.
+    #[must_use]
+    pub fn oldest_of(&self, config: &Key) -> Option<String> {
         let all = self.0.lock();
-        let mut pods = all
-            .get(&config.namespace)
-            .into_iter()
-            .flat_map(BTreeMap::values);
-        pods.any(|entry| entry.pod.configs.contains(&config.name))
+        let pods = all.get(&config.namespace)?.values().map(|entry| &entry.pod);
+        let asking = pods.filter(|pod| pod.configs.contains(&config.name));
+        let oldest = asking.min_by_key(|pod| (pod.created_at, &pod.name))?;
+        Some(oldest.name.clone())
     }
 
     /// The templates of the pods that wait for this config.

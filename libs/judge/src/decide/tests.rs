@@ -99,6 +99,7 @@ fn inputs() -> RolloutInputs {
         victims: None,
         has_lost_pods: false,
         has_starting_pods: false,
+        oldest_starting_pod: None,
         starting: Vec::new(),
         compares_error_rates: false,
         restarts: RestartOutcome::NoWorkloads,

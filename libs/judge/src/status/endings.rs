@@ -42,7 +42,7 @@ impl PodEnding<'_> {
             Means::Deletion => ("PodDeleted", "deleted"),
         };
         let because = match self.ending {
-            Ending::StaysBroken => "it has not recovered since the last change was rolled back",
+            Ending::StaysBroken => "it had the change that was rolled back, and stays unhealthy",
             Ending::FailedRelease => "its release has failed, and it would get traffic",
             Ending::Outdated => {
                 "it is down on an outdated template or content, and nothing else replaces it"

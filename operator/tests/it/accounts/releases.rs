@@ -154,3 +154,26 @@ async fn a_pod_of_the_new_image_is_new_although_it_has_the_earlier_files() {
     let names: Vec<_> = new.flat_map(|group| &group.names).collect();
     assert_eq!(names, ["new"], "{groups:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_step_without_pods_names_the_pod_that_does_not_start() {
+    let story = Story::new(canary()).await;
+    for name in ALL {
+        story.shop.api.remove(&format!("{PODS}/{name}"));
+    }
+    let pod = json!({"apiVersion": "v1", "kind": "Pod",
+        "metadata": {"name": "unplaced", "uid": "unplaced", "namespace": "shop",
+            "creationTimestamp": format!("{:.0}", Timestamp::now()),
+            "labels": {"quorate.io/inject": "true"}, "annotations": {"quorate.io/config": "web"}},
+        "spec": {"initContainers": [{"name": "quorate-sidecar"}], "containers": [{"name": "app"}]},
+        "status": {"phase": "Pending"}});
+    story.shop.api.put(PODS, pod);
+    story.size(7).await;
+    pass(40).await;
+    let next = story.account().next.unwrap_or_default();
+    assert!(
+        next.contains("describe pod unplaced -n shop"),
+        "{:?}",
+        story.account()
+    );
+}

@@ -325,6 +325,7 @@ impl Fleet {
             victims: None,
             has_lost_pods: false,
             has_starting_pods: false,
+            oldest_starting_pod: None,
             compares_error_rates: false,
             restarts: match self.restarted_at {
                 None => RestartOutcome::NoWorkloads,

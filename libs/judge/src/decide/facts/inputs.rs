@@ -180,6 +180,8 @@ pub struct RolloutInputs {
     pub has_lost_pods: bool,
     /// Whether a pod asks for the config, and has no files yet.
     pub has_starting_pods: bool,
+    /// The name of the oldest such pod.
+    pub oldest_starting_pod: Option<String>,
     /// The templates of the starting pods that will follow the published Secret.
     pub starting: Vec<PodTemplate>,
     /// Whether the error rates that pods declare are compared, although no gate asks for that.

@@ -46,8 +46,8 @@ pub(super) enum Advice {
     Start,
     /// The rollout is paused, or the workload is.
     Resume,
-    /// No pod can try the change.
-    StartPods,
+    /// No pod can try the change. This one may be trying to start.
+    StartPods(Option<String>),
     /// A workload that reads the config replaces no pod by itself.
     ReplacePods,
     /// A partition keeps pods on the old version.
@@ -236,8 +236,12 @@ impl Advice {
             Self::Start => way_to_start(config),
             Self::Resume if is_workload => "delete the old pods, one at a time".into(),
             Self::Resume => format!("run {} when it is to go on", terms.command("resume")),
-            Self::StartPods => format!(
-                "start a pod that can try it, or skip the trial with {}",
+            Self::StartPods(starting) => format!(
+                "{}, or skip the trial with {}",
+                starting.clone().map_or_else(
+                    || "start a pod that can try it".to_owned(),
+                    |pod| Self::AwaitReadiness(pod).next_step(terms)
+                ),
                 terms.command("promote --force")
             ),
             Self::ReplacePods => "resume that workload, or delete its old pods".into(),

@@ -182,6 +182,8 @@ impl Facts<'_> {
         };
         let other = if reading.about == About::Lacking && self.findings.awaits_other_config {
             uses::first_awaited(self).map(Advice::AwaitConfig)
+        } else if progress.is_some_and(|of| of.total == 0) {
+            (self.inputs.oldest_starting_pod.clone()).map(Advice::AwaitReadiness)
         } else {
             progress
                 .is_some_and(|of| of.awaits_gate)

@@ -80,7 +80,7 @@ pub(super) fn read(
             } else if lacks_pods && troubles.count() > 0 {
                 Some(pods.inspection())
             } else {
-                lacks_pods.then_some(Advice::StartPods)
+                lacks_pods.then(|| Advice::StartPods(facts.inputs.oldest_starting_pod.clone()))
             };
             tried(State::Trying, "", advice)
         }

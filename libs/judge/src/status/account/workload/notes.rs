@@ -48,8 +48,10 @@ pub(super) fn of(
         && !reading.old_pods_fail
         && !facts.inputs.wants_no_pods()
         && !facts.head.rollout_state.proven.is_empty();
+    // A later change of the pod spec alone keeps the record of a return.
+    let is_about_content = change.is_none_or(|change| !change.sources.is_empty());
     let single = [
-        crate::status::returns::note(facts.head),
+        crate::status::returns::note(facts.head).filter(|_| is_about_content),
         without_rotated_secrets(facts),
         is_unattended_safe.then(|| {
             "the rollout stays halted, and a lost old pod is replaced by one of the old version"
