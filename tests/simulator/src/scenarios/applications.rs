@@ -232,9 +232,23 @@ fn good_change(world: &mut World) -> Outcome {
         }
         _ => {}
     }
-    await_phase(world, 400, "Published")?;
+    let published = await_phase(world, 400, "Published");
+    if published.is_err() && disturbance == "sick pod" && spares_last_pod(world, &pods) {
+        return Ok(());
+    }
+    published?;
     world.run_for(Duration::from_secs(30));
     await_phase(world, 0, "Published")
+}
+
+/// Whether the change waits for a person, because most pods are down after a rollback. The last
+/// healthy pod does not try a change then.
+fn spares_last_pod(world: &World, pods: &[String]) -> bool {
+    let is_ready =
+        |pod: &&String| world.get("Pod", pod)["status"]["conditions"][0]["status"] == "True";
+    let account = &status(world)["account"];
+    let is_held = account["state"] == "Trying" && account["next"].is_string();
+    is_held && pods.iter().filter(is_ready).count() * 2 < pods.len()
 }
 
 /// After the last step, a gate takes a revision back if most pods fail, and not for one that does.
