@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    DistributedConfigSpec, Releases, Returned, RolledBack, RolloutState, StartUp, UnchangedSecrets,
-    compat, head::Head, pod_id,
+    DistributedConfigSpec, JobStarts, Releases, Returned, RolledBack, RolloutState, StartUp,
+    UnchangedSecrets, compat, head::Head, pod_id,
 };
 
 /// How long a canary pod keeps a candidate after the operator has confirmed it, in seconds.
@@ -102,6 +102,12 @@ pub struct HealthState {
     /// Since when the Secrets are unchanged, if there are such workloads.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secrets: Option<UnchangedSecrets>,
+    /// The Jobs that have started while a change was pending.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub jobs: JobStarts,
+    /// The digests of the images of Jobs that have started at other times, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub job_images: Vec<String>,
 }
 
 /// A canary step in which a candidate has cured failing pods.

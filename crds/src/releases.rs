@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{ContentRef, RolloutState};
+use crate::{ContentRef, Deploy, RestartTrial, RolloutState};
 
 /// The labels in which controllers give a pod the hash of its template.
 pub const TEMPLATE_LABELS: [&str; 3] = [
@@ -43,6 +43,13 @@ pub struct Release {
     /// can create the first pod of a release, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub awaited_since: Option<Timestamp>,
+    /// The newest template, unless the workload has had it since its installation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deploy: Option<Deploy>,
+    /// The [`pod_id`](crate::pod_id) of a new pod that gets the candidate, because it cannot start
+    /// on the published files.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub newcomer: Option<String>,
 }
 
 /// A pod spec, and the files that its pods have in place of the published ones.
@@ -93,6 +100,9 @@ pub struct ReleaseContent {
     /// Whether it has had its one further try after [`ReleaseStage::Stranded`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_retried: bool,
+    /// Whether it is the published content of a later pod spec, whose release was aborted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follows_abort: bool,
     /// The [`pod_id`](crate::pod_id) of each pod that tries the published files.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub probes: BTreeSet<String>,
@@ -141,6 +151,30 @@ impl Release {
         Some(self.content.as_ref()?.stage)
     }
 
+    /// The trial of the content with this hash, if it is going on with a restart.
+    #[must_use]
+    pub fn restart_with(&self, hash: &str) -> Option<&RestartTrial> {
+        let trial = self.deploy.as_ref()?.restart.as_ref()?;
+        (trial.hash == hash && !trial.has_ended).then_some(trial)
+    }
+
+    /// Whether the content with this hash is on trial with a new pod spec or with a restart.
+    #[must_use]
+    pub fn tries(&self, hash: &str) -> bool {
+        let is_tried = |of: &ReleaseContent| of.stage == ReleaseStage::Trying && of.hash == hash;
+        self.content.as_ref().is_some_and(is_tried) || self.restart_with(hash).is_some()
+    }
+
+    /// Whether its release was aborted, and its older pods have failed on this published revision.
+    #[must_use]
+    pub fn fails_after_abort(&self, published: i64) -> bool {
+        self.content.as_ref().is_some_and(|content| {
+            content.follows_abort
+                && content.stage == ReleaseStage::Stranded
+                && content.after == published
+        })
+    }
+
     /// Whether the pod with this [`pod_id`](crate::pod_id) tries the published files.
     #[must_use]
     pub fn is_probe(&self, id: &str) -> bool {
@@ -168,7 +202,14 @@ impl RolloutState {
     #[must_use]
     pub fn may_assign_other_files(&self) -> bool {
         let has_other_content = self.rollout.is_some() || self.rolled_back.is_some();
-        has_other_content && (1..MAX_WORKLOADS).contains(&self.health.releases.len())
+        has_other_content && self.health.releases.len() < MAX_WORKLOADS
+    }
+
+    /// Whether the content with this hash is on trial with a new pod spec or with a restart.
+    #[must_use]
+    pub fn comes_with_deploy(&self, hash: &str) -> bool {
+        let mut releases = self.health.releases.values();
+        releases.any(|release| release.tries(hash))
     }
 
     /// Whether the content with this hash is on trial with a new pod spec.

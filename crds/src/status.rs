@@ -103,7 +103,8 @@ pub struct DistributedConfigStatus {
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub certificates: Vec<CertificateStatus>,
 
-    /// What is valid in the layers, but probably not meant.
+    /// What is valid, but probably not meant, and which pods or Jobs have started on other files
+    /// than they were deployed with.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub warnings: Vec<String>,

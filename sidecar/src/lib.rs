@@ -158,7 +158,8 @@ pub async fn run(
 ) -> anyhow::Result<()> {
     options.pins = pins::read(&options.pod_annotations)?;
     options.watches_files = pins::watches_files(&options.pod_annotations);
-    options.template = pins::template(&options.pod_annotations.with_file_name("labels"));
+    let labels = options.pod_annotations.with_file_name("labels");
+    (options.template, options.job) = (pins::template(&labels), pins::job(&labels));
     let shared = Arc::new(Shared::new(options, Arc::new(Boottime)));
     let address = listener.local_addr()?;
     let (pod, uid) = (&shared.options.pod_name, &shared.options.pod_uid);

@@ -192,6 +192,10 @@ pub struct Options {
     #[arg(skip)]
     pub template: Option<String>,
 
+    /// The uid of the pod's Job, from the same file.
+    #[arg(skip)]
+    pub job: Option<String>,
+
     /// Format of log lines. The environment variable RUST_LOG sets the level.
     #[arg(long, env = "QUORATE_LOG_FORMAT", default_value = "text")]
     pub log_format: LogFormat,

@@ -1,5 +1,5 @@
 //! Reads the revisions that this pod is pinned to, and whether it watches its files, from its
-//! annotations. Reads the hash of its template from its labels.
+//! annotations. Reads the hash of its template and the uid of its Job from its labels.
 //!
 //! They come from a file of the downward API, since a restart changes nothing of a pod template but
 //! an annotation, also in manifests that were injected ahead.
@@ -7,7 +7,7 @@
 use std::{collections::BTreeMap, fs, io, path::Path};
 
 use anyhow::Context;
-use quorate_crds::{TEMPLATE_LABELS, names};
+use quorate_crds::{JOB_LABEL, TEMPLATE_LABELS, names};
 
 /// Returns the pinned revisions by config. Without the file, there are none.
 ///
@@ -29,12 +29,21 @@ pub fn watches_files(path: &Path) -> bool {
 
 /// The hash of the pod's template, if this file of labels has one.
 pub fn template(labels: &Path) -> Option<String> {
+    first_label(labels, &TEMPLATE_LABELS)
+}
+
+/// The uid of the pod's Job, if this file of labels has one.
+pub fn job(labels: &Path) -> Option<String> {
+    first_label(labels, &[JOB_LABEL])
+}
+
+fn first_label(labels: &Path, names: &[&str]) -> Option<String> {
     let text = fs::read_to_string(labels).ok()?;
     let value_of = |label: &&str| {
         let mut lines = text.lines();
         lines.find_map(|line| line.strip_prefix(*label)?.strip_prefix('='))
     };
-    let quoted = TEMPLATE_LABELS.iter().find_map(value_of)?;
+    let quoted = names.iter().find_map(value_of)?;
     Some(quoted.trim_matches('"').to_owned())
 }
 

@@ -166,6 +166,12 @@ async fn until_reached(
                 note(&format!("warning: {}", printable(warning)));
             }
         }
+        // A terminal shows these as a part of the status.
+        if !(printer.output.is_text() && printer.style.live) {
+            for warning in config.status.iter().flat_map(|status| &status.warnings) {
+                note(&format!("warning: {}", printable(warning)));
+            }
+        }
         return Ok(exit);
     }
 }

@@ -251,9 +251,16 @@ fn subjects(
         } else {
             Duration::ZERO
         },
-        has_own_past: head.rollout_state.rollout.is_some() && groups.old.is_empty(),
+        has_own_past: head.rollout_state.rollout.is_some()
+            && groups.old.is_empty()
+            && groups.new.iter().all(has_run_without_change),
         ..Pods::default()
     }
+}
+
+/// Whether the counters of a pod have requests from before it got the change.
+fn has_run_without_change(new: &Exposure<'_>) -> bool {
+    !new.has_started_with_files() && new.pod.health.start.oldest_run < Some(new.since)
 }
 
 /// The ready pods that show what a gate says without the change. Those of a protected workload must

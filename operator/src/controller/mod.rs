@@ -6,6 +6,7 @@ mod account;
 mod agreed;
 mod both_sides;
 mod compression;
+mod counters;
 mod deliver;
 mod evaluate;
 mod failed_pod;

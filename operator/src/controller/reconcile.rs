@@ -6,7 +6,7 @@ use futures::FutureExt;
 use quorate_crds::DistributedConfig;
 
 use super::{
-    RunError, account,
+    RunError, account, counters,
     deliver::{deliver, yielding},
     evaluate::{PODS_AGE, assess_at_rest},
     failure::Attempt,
@@ -136,6 +136,10 @@ async fn take_steps(
         run.findings.warnings.extend(limits);
     }
     (run.findings.warnings).extend(status::live_outputs(&operator.store.delivery(config)));
+    if let Some(head) = run.snapshot.head() {
+        (run.findings.warnings).extend(status::start_warnings(config, head));
+    }
+    (run.findings.warnings).extend(counters::warning(operator, config, &run.snapshot));
     attempt.step("counting pods, and writing events and status");
     // Before the status, so that no moment falls between the two.
     let next_overdue_pod = starting_pods::next_change(&operator.store, config);

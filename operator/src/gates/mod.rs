@@ -141,6 +141,18 @@ impl GateClient {
         }
     }
 
+    /// Whether a pod's metrics have a counter for a gate `metrics`; `None` without an answer.
+    pub async fn has_counter(
+        &self,
+        client: &kube::Client,
+        namespace: &str,
+        (gate, pod): (&Gate, &Subject),
+    ) -> Option<bool> {
+        let credentials = Credentials::read(client, namespace, gate).await.ok()?;
+        let caller = self.caller(namespace, gate, credentials).ok()?;
+        metrics::has_counter(&caller, gate.metrics.as_ref()?, pod).await
+    }
+
     /// Finds what keeps a query from ever failing: a selector of the pods that matches no series.
     pub async fn blind_spot(
         &self,

@@ -1,6 +1,7 @@
 //! Reads the health of an application from its pod. Pure.
 
 pub(super) mod ends;
+pub(super) mod jobs;
 pub(super) mod readers;
 mod start;
 pub(super) mod template;
@@ -14,7 +15,7 @@ use k8s_openapi::{
 use kube::api::ObjectMeta;
 use quorate_crds::head::hex;
 use quorate_injection::protection::bake::{STATUS_DELAY, seconds_to_fail};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
@@ -57,7 +58,7 @@ impl Container {
     }
 }
 
-#[derive(Clone, Copy, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Probe {
     initial_delay_seconds: i32,
@@ -65,7 +66,10 @@ struct Probe {
     timeout_seconds: i32,
     failure_threshold: i32,
     success_threshold: i32,
-    tcp_socket: Option<serde::de::IgnoredAny>,
+    tcp_socket: Value,
+    http_get: Value,
+    exec: Value,
+    grpc: Value,
 }
 
 impl Default for Probe {
@@ -76,14 +80,17 @@ impl Default for Probe {
             timeout_seconds: 1,
             failure_threshold: 3,
             success_threshold: 1,
-            tcp_socket: None,
+            tcp_socket: Value::Null,
+            http_get: Value::Null,
+            exec: Value::Null,
+            grpc: Value::Null,
         }
     }
 }
 
 impl Probe {
     /// The longest time until it fails: each attempt may run into its time-out.
-    fn notice(self) -> i64 {
+    fn notice(&self) -> i64 {
         seconds_to_fail(
             self.period_seconds.into(),
             self.timeout_seconds.into(),
@@ -265,7 +272,7 @@ fn add_probes(probes: &mut Probes, container: &Container, state: Option<&Contain
         probes.begin_at = probes.begin_at.max(started.unwrap_or_default() + delay);
         probes.startup = probes.startup.max(delay);
     }
-    if let Some(probe) = container.liveness_probe {
+    if let Some(probe) = &container.liveness_probe {
         let delay = i64::from(probe.initial_delay_seconds);
         let fewest =
             delay + i64::from(probe.failure_threshold - 1) * i64::from(probe.period_seconds);
@@ -273,16 +280,18 @@ fn add_probes(probes: &mut Probes, container: &Container, state: Option<&Contain
         let (low, high) = probes.fatal.unwrap_or((fewest, most));
         probes.fatal = Some((low.min(fewest), high.max(most)));
     }
-    if let Some(probe) = container.readiness_probe {
+    if let Some(probe) = &container.readiness_probe {
         let recovery = i64::from(probe.period_seconds) * i64::from(probe.success_threshold);
         probes.readiness_notice = probes.readiness_notice.max(probe.notice() + STATUS_DELAY);
         probes.recovery = probes.recovery.max(recovery);
-        let readiness = probe
-            .tcp_socket
-            .map_or(Readiness::Answer, |_| Readiness::Port);
+        let readiness = if probe.tcp_socket.is_null() {
+            Readiness::Answer
+        } else {
+            Readiness::Port
+        };
         probes.readiness = probes.readiness.max(readiness);
     }
-    if let Some(probe) = container.startup_probe {
+    if let Some(probe) = &container.startup_probe {
         probes.startup = probes
             .startup
             .max(i64::from(probe.initial_delay_seconds) + probe.notice());

@@ -5,8 +5,10 @@
 mod compat;
 pub mod configs;
 mod endpoints;
+mod guards;
 mod head;
 mod health;
+mod jobs;
 mod listed_heads;
 pub mod logs;
 mod past;

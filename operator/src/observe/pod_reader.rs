@@ -64,8 +64,11 @@ impl<'a> PodReader<'a> {
         pod.health.is_told = health::readers::is_told(&object.metadata, name);
         pod.health.has_sidecar = health::waiting::has_sidecar(&object.metadata, &object.spec, name);
         if pod.health.has_sidecar || is_reporting {
-            pod.health.template =
-                health::template::read(&object.metadata, &object.spec).map(Box::new);
+            let template = health::template::read(&object.metadata, &object.spec);
+            pod.health.template = template.map(|mut template| {
+                template.start.is_told = pod.health.is_told;
+                Box::new(template)
+            });
         }
         if let Some(status) = object.status.as_ref().filter(|_| !pod.terminating) {
             let parts = (&object.metadata, &object.spec, status);

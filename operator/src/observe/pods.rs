@@ -21,8 +21,9 @@ use quorate_crds::{
 use tokio::time::Instant;
 
 use super::{
+    guards,
     health::{self, PodStatus},
-    past, pinned,
+    jobs, past, pinned,
     pod_reader::PodReader,
     reporting_pods, shut_out, starting_pods,
     volumes::PodSpec,
@@ -145,6 +146,7 @@ pub fn rollout_inputs(
         past::add(pod, report, (config, snapshot), &restarts);
     }
     let health = snapshot.head().map(|head| &head.rollout_state.health);
+    let last_change = store.last_change(&key);
     let mut inputs = RolloutInputs {
         protected,
         pods,
@@ -155,6 +157,9 @@ pub fn rollout_inputs(
         has_starting_pods: oldest_starting_pod.is_some(),
         oldest_starting_pod,
         starting: store.starting_pods.templates(config),
+        waiting_pods: 0,
+        jobs: jobs::known(store, config),
+        guards: guards::of(store, &key),
         compares_error_rates: config
             .spec
             .rollout
@@ -183,7 +188,8 @@ pub fn rollout_inputs(
             status.phase == Some(Phase::Pinned)
                 && status.observed_generation == config.metadata.generation
         }),
-        changed_by: store.changed_by(&key),
+        changed_at: last_change.as_ref().map(|change| change.at),
+        changed_by: last_change.map(|change| change.changed_by),
         term: store.term(),
         now,
         times: Times::scaled(store.time_scale),
@@ -352,13 +358,14 @@ pub async fn list(
     }
     if config.spec.selector.is_none() {
         list_replicas(client, store, config).await?;
-        return Box::pin(reporting_pods::list(client, store, config)).await;
+        Box::pin(reporting_pods::list(client, store, config)).await?;
+    } else {
+        futures::try_join!(
+            list_replicas(client, store, config),
+            Box::pin(list_pods(client, store, config))
+        )?;
     }
-    futures::try_join!(
-        list_replicas(client, store, config),
-        Box::pin(list_pods(client, store, config))
-    )?;
-    Ok(())
+    Box::pin(jobs::list(client, store, config)).await
 }
 
 /// Lists the config's ConfigReplicas by quorum.
@@ -407,7 +414,8 @@ pub async fn refresh_pods(
         store.queue.add_after(key, pause);
         return Ok(());
     }
-    list_pods(client, store, config).await
+    list_pods(client, store, config).await?;
+    Box::pin(jobs::list(client, store, config)).await
 }
 
 async fn list_pods(

@@ -1,5 +1,5 @@
 //! Watches the pods with a sidecar until they start, so that a config learns at once of one that
-//! may not read it, or has a new template. Other pods cause no run.
+//! may not read it, has a new template, or belongs to a Job. Other pods cause no run.
 
 use std::{collections::HashSet, time::Duration};
 
@@ -101,21 +101,30 @@ fn record(store: &Store, (namespace, uid): &(String, String), pod: Option<&Start
                     || pod.is_left_out_by(config)
                     || (pod.template_for(config)).is_some_and(|own| is_unlisted(store, &key, own))
             };
-            if config.is_some_and(|config| is_news(&config)) {
+            let Some(config) = config else {
+                continue;
+            };
+            if is_news(&config) {
                 store.expire_pods(&key);
+                store.queue.add(key);
+            } else if pod.job_for(&config).is_some() {
                 store.queue.add(key);
             }
         }
     }
 }
 
-/// Whether the config's head lacks this template. Its sidecars may then wait for the operator.
+/// Whether the config's head lacks this template, or a change is on trial with its restart. Its
+/// sidecars may then wait for the operator.
 fn is_unlisted(store: &Store, key: &Key, template: &PodTemplate) -> bool {
     let snapshot = store.head(key).1;
     let head = snapshot.as_ref().and_then(HeadSnapshot::head);
     head.is_some_and(|head| {
         let release = head.rollout_state.health.releases.get(&template.workload);
-        release.is_none_or(|release| !release.current.has(&template.hash))
+        release.is_none_or(|release| {
+            let restart = release.deploy.as_ref().and_then(|of| of.restart.as_ref());
+            !release.current.has(&template.hash) || restart.is_some_and(|trial| !trial.has_ended)
+        })
     })
 }
 
@@ -205,6 +214,8 @@ mod tests {
         ] {
             let pod = StartingPod {
                 template: None,
+                told_of: Vec::new(),
+                job: None,
                 labels: [].into(),
                 pins: Vec::new(),
                 name: "a".into(),

@@ -15,6 +15,7 @@ mod access;
 mod accounts;
 mod assessments;
 mod budget;
+pub mod counters;
 mod delivery;
 mod failures;
 mod heads;
@@ -158,6 +159,8 @@ struct ConfigEntry {
     replicas: BTreeMap<String, ReplicaReport>,
     listings: ActiveListings,
     pods: PodListing,
+    job_pods: Vec<jobs::JobPod>,
+    counters: Option<Box<counters::Counters>>,
     step_state: Option<StepState>,
     /// The last trial of the gates, and whether another is running.
     gate_trial: (Option<Box<quorate_crds::GateTrial>>, bool),

@@ -29,7 +29,7 @@ use super::{
 use crate::Key;
 pub use quorate_judge::observed::{
     COPY_INFIX,
-    protections::{HelmRevision, Lack},
+    protections::{Guard, HelmRevision, Lack},
     revision_name,
 };
 

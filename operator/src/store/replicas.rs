@@ -7,7 +7,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::{Pod, ReplicaReport, Store, VolumePod, health::Recheck};
+use super::{Pod, ReplicaReport, Store, VolumePod, health::Recheck, jobs::JobPod};
 use crate::Key;
 
 /// The delay of a run that pod reports trigger, so that one run covers the reports of many pods.
@@ -401,6 +401,21 @@ impl Store {
             pods,
             volume_pods,
         };
+    }
+
+    /// Records a list of the pods of the Jobs that read the config.
+    pub fn job_pods_listed(&self, key: &Key, pods: Vec<JobPod>) {
+        if let Some(entry) = self.lock().live_entry(key) {
+            entry.job_pods = pods;
+        }
+    }
+
+    /// Those pods, as last listed.
+    #[must_use]
+    pub fn job_pods(&self, key: &Key) -> Vec<JobPod> {
+        let inner = self.lock();
+        let entry = inner.entries.get(key);
+        entry.map_or_else(Vec::new, |entry| entry.job_pods.clone())
     }
 
     /// The pods that mount the config's head as a plain volume, as last listed.

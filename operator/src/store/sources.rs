@@ -201,6 +201,12 @@ impl Store {
     /// The author of the last change to a config or any of its sources.
     #[must_use]
     pub fn changed_by(&self, key: &Key) -> Option<String> {
+        self.last_change(key).map(|change| change.changed_by)
+    }
+
+    /// The last change to a config or any of its sources.
+    #[must_use]
+    pub fn last_change(&self, key: &Key) -> Option<SourceChange> {
         let inner = self.lock();
         let of_config = |key: &Key| {
             let written = inner
@@ -221,7 +227,6 @@ impl Store {
             .chain(members.filter_map(|member| member.changed.clone()))
             .chain(of_config(key))
             .max_by_key(|change| (change.at, !change.is_of_secret()))
-            .map(|change| change.changed_by)
     }
 }
 

@@ -7,7 +7,7 @@ use kube::core::{Selector, SelectorExt};
 use parking_lot::Mutex;
 use quorate_crds::DistributedConfig;
 
-use super::health::PodTemplate;
+use super::{health::PodTemplate, jobs::JobPod};
 use crate::Key;
 
 /// The most such pods that are kept for a namespace. A status names only a few.
@@ -32,6 +32,10 @@ pub struct StartingPod {
     pub labels: BTreeMap<String, String>,
     /// The configs of which it has fixed content.
     pub pins: Vec<String>,
+    /// The configs for which it has declared a reload hook or a watch of its files.
+    pub told_of: Vec<String>,
+    /// What is known of it as the pod of a Job.
+    pub job: Option<JobPod>,
 }
 
 impl StartingPod {
@@ -51,6 +55,14 @@ impl StartingPod {
         });
         let follows = self.configs.contains(name) && !self.pins.contains(name);
         self.template.as_ref().filter(|_| follows && is_selected)
+    }
+
+    /// The same for the pod of a Job, which the selector need not have.
+    #[must_use]
+    pub fn job_for(&self, config: &DistributedConfig) -> Option<&JobPod> {
+        let name = config.metadata.name.as_ref()?;
+        let follows = self.configs.contains(name) && !self.pins.contains(name);
+        self.job.as_ref().filter(|_| follows)
     }
 
     /// What to do about that.
@@ -128,10 +140,25 @@ impl StartingPods {
     /// The templates of the pods that wait for this config.
     #[must_use]
     pub fn templates(&self, config: &DistributedConfig) -> Vec<PodTemplate> {
+        let (key, all) = (Key::of(config), self.0.lock());
+        let template = |Entry { pod, .. }: &Entry| {
+            let mut template = pod.template_for(config)?.clone();
+            template.start.is_told = pod.told_of.contains(&key.name);
+            Some(template)
+        };
+        let pods = all.get(&key.namespace).into_iter();
+        pods.flat_map(BTreeMap::values)
+            .filter_map(template)
+            .collect()
+    }
+
+    /// The pods of Jobs that wait for this config.
+    #[must_use]
+    pub fn jobs(&self, config: &DistributedConfig) -> Vec<JobPod> {
         let all = self.0.lock();
         let pods = all.get(&Key::of(config).namespace).into_iter();
         pods.flat_map(BTreeMap::values)
-            .filter_map(|entry| entry.pod.template_for(config).cloned())
+            .filter_map(|entry| entry.pod.job_for(config).cloned())
             .collect()
     }
 

@@ -6,7 +6,7 @@
 //! read or checked is no vote against it. The caller must pass only verified heads, and try again
 //! after an error.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use kube::{
@@ -43,8 +43,10 @@ pub struct Participant<'a, D> {
     pub replica_created_at: Option<Timestamp>,
     /// The hash of the pod's template.
     pub template: Option<&'a str>,
-    /// Whether the pod may still wait for the operator to choose its first files.
-    pub may_wait: bool,
+    /// The uid of the pod's Job.
+    pub job: Option<&'a str>,
+    /// How long the pod has waited for the operator to choose its first files.
+    pub waited: Duration,
     /// Whether the operator has failed to confirm the canary step in time.
     pub is_unconfirmed: bool,
     pub content: &'a mut ContentManager<D>,
@@ -60,8 +62,8 @@ pub struct Participant<'a, D> {
 pub struct Outcome {
     /// What to report; `None` while the pod waits for its first files, and has not voted.
     pub report: Option<ReplicaReport>,
-    /// Whether it waits for them.
-    pub is_undecided: bool,
+    /// How long it waits for them in all, if it does.
+    pub wait: Option<Duration>,
     /// Why the pod could not vote on the candidate or apply it.
     pub obstacle: Option<WatchError>,
 }
@@ -70,7 +72,7 @@ impl Outcome {
     const fn done(report: ReplicaReport) -> Self {
         Self {
             report: Some(report),
-            is_undecided: false,
+            wait: None,
             obstacle: None,
         }
     }
@@ -79,7 +81,7 @@ impl Outcome {
     fn hindered(error: WatchError, of_head: ReplicaReport) -> Self {
         Self {
             report: Some(error.report().unwrap_or(of_head)),
-            is_undecided: false,
+            wait: None,
             obstacle: Some(error),
         }
     }
@@ -99,7 +101,10 @@ impl<D: Disk + Send + Sync + 'static> Participant<'_, D> {
             uid: self.uid,
             template: self.template,
             active: self.content.active(),
-            may_wait: self.may_wait,
+            job: self.job,
+            waited: self.waited,
+            is_unconfirmed: self.is_unconfirmed,
+            now: Timestamp::now(),
         };
         let revision = match assignment(own, state, identity) {
             Assignment::Published => return self.follow_with(own, Some(head), rollout).await,
@@ -108,7 +113,7 @@ impl<D: Disk + Send + Sync + 'static> Participant<'_, D> {
                 self.content.retain(&[own, &candidate]).await;
                 return self.reach(Target::Canary(candidate), own, Some(head)).await;
             }
-            Assignment::Undecided => return Ok(self.wait(rollout).await),
+            Assignment::Undecided(limit) => return Ok(self.wait(rollout, limit).await),
             Assignment::Older(revision) => revision,
         };
         match self.read_older(revision).await {
@@ -130,7 +135,7 @@ impl<D: Disk + Send + Sync + 'static> Participant<'_, D> {
     }
 
     /// Takes no files yet. The pod votes meanwhile, since its vote may be what the operator needs.
-    async fn wait(&mut self, rollout: Option<&ActiveRollout>) -> Outcome {
+    async fn wait(&mut self, rollout: Option<&ActiveRollout>, limit: Duration) -> Outcome {
         let vote = match rollout.filter(|active| active.mode == RolloutMode::Vote) {
             Some(active) => self.vote(&active.proposal).await.map(Some),
             None => Ok(None),
@@ -141,7 +146,7 @@ impl<D: Disk + Send + Sync + 'static> Participant<'_, D> {
         };
         Outcome {
             report,
-            is_undecided: true,
+            wait: Some(limit),
             obstacle,
         }
     }

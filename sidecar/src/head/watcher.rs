@@ -47,8 +47,6 @@ use crate::{
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// A watch that has not shown a change this long after a read did is replaced.
 const MAX_WATCH_LAG: Duration = Duration::from_secs(10);
-/// How long a pod waits for the operator to choose its first files.
-const LONGEST_WAIT: Duration = Duration::from_secs(5);
 
 /// Watches the head of one config.
 pub struct HeadWatcher<D> {
@@ -73,6 +71,8 @@ pub struct HeadWatcher<D> {
     way_back: Option<(ContentRef, Arc<Head>)>,
     /// The head, while the pod waits for the operator to choose its first files.
     undecided: Option<(ContentRef, Arc<Head>)>,
+    /// When that wait began.
+    wait_start: Option<Instant>,
     /// When the pod takes the published files instead.
     wait_end: Option<Instant>,
     /// When the head is read again, by the clock of its freshness.
@@ -115,6 +115,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             confirmation: Confirmation::default(),
             way_back: None,
             undecided: None,
+            wait_start: None,
             wait_end: None,
             next_read_at: Duration::ZERO,
             settled: None,
@@ -499,7 +500,10 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             replica_created_at,
             is_unconfirmed,
             template: shared.options.template.as_deref(),
-            may_wait: self.wait_end.is_none_or(|end| Instant::now() < end),
+            job: shared.options.job.as_deref(),
+            waited: self
+                .wait_start
+                .map_or(Duration::ZERO, |start| start.elapsed()),
             content: &mut self.content,
             expected: &mut self.expected,
             secrets: &self.secrets,
@@ -509,10 +513,16 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         };
         self.undecided = None;
         let outcome = participant.follow(own, head).await?;
-        if outcome.is_undecided {
+        if let Some(limit) = outcome.wait {
             self.undecided = Some((own.clone(), Arc::clone(head)));
-            self.wait_end
-                .get_or_insert_with(|| Instant::now() + LONGEST_WAIT);
+            let end = *self.wait_start.get_or_insert_with(Instant::now) + limit;
+            if self.wait_end.replace(end) != Some(end) {
+                tracing::info!(
+                    config = self.config,
+                    "waiting up to {} s for the first files, since a change is on trial",
+                    limit.as_secs()
+                );
+            }
         }
         if rollout.is_none_or(|active| !self.content.is_active(&active.proposal)) {
             self.way_back = None;

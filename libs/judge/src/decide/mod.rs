@@ -68,7 +68,7 @@ pub use verdict::good::good_revisions;
 pub fn interpret(inputs: &mut RolloutInputs, spec: &DistributedConfigSpec, head: Option<&Head>) {
     if let Some(head) = head {
         pods::usual_exits::excuse(inputs, &rollout_of(spec), head);
-        releases::roles::assign(&mut inputs.pods, head);
+        releases::roles::assign(inputs, &rollout_of(spec), head);
     }
     let standbys = head.and_then(|head| head.rollout_state.health.standbys);
     pods::standbys::set_aside(inputs, standbys);
@@ -600,7 +600,7 @@ fn decide_active_rollout(
         && desired.as_ref().is_ok_and(|new| {
             !new.is_known_as(&head.hash, head.inputs.as_ref())
                 && !Case::new(context, head).skips_trial(new)
-                && !head.rollout_state.comes_with_release(&new.hash)
+                && !head.rollout_state.comes_with_deploy(&new.hash)
         });
     if !exists || !(is_desired || has_successor) || !rollout::is_plan_of(&active.plan, &rollout) {
         return supersede(head, active).into();
@@ -628,6 +628,9 @@ fn decide_active_rollout(
             update(recorded)
         }
         RolloutOutcome::RollBack(verdict) => reject_candidate(&case, active, verdict),
+        _ if let Some(verdict) = releases::verdict_of_halt(context, head, active) => {
+            reject_candidate(&case, active, verdict)
+        }
         // The published revision is still observed, and may fail while the candidate does not. The
         // rollout then ends to allow a rollback, after which the candidate begins again.
         _ if case.is_collapsing()

@@ -90,22 +90,48 @@ pub struct PodHealth {
     pub template: Option<Box<PodTemplate>>,
     /// Its part in a release. Only those inputs have it.
     pub role: Role,
+    /// Whether its present run began on a change that was rolled back. Only those inputs have it.
+    pub has_rejected_start: bool,
+    /// Whether it runs on older content until a restart replaces it. Only those inputs have it.
+    pub awaits_restart: bool,
 }
 
 /// The pod template that a pod was made from.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PodTemplate {
+    /// The uid of the pod.
+    pub pod: String,
+    /// The name of the pod.
+    pub name: String,
+    /// The kind of its workload as kubectl names it, if `kubectl rollout` can restart that.
+    pub kind: Option<&'static str>,
     /// The name of its workload.
     pub workload: String,
     /// The hash that the controller has given it.
     pub hash: String,
     /// A digest of the application's containers. A restart changes the hash, but not this.
     pub spec: String,
+    /// A digest of each of the application's images.
+    pub images: Vec<String>,
+    /// What decides on its first files during a restart.
+    pub start: StartTraits,
     /// When the pod was created, by the API server's clock.
     pub created_at: i64,
     /// For a pod that is being deleted, and gets a successor only when it is gone: the end of its
     /// grace period.
     pub ends_at: Option<i64>,
+}
+
+/// What decides on the first files of a pod during a restart.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StartTraits {
+    /// Whether it can wait for its files without harm: it belongs to a Deployment, reads one
+    /// config, and does not start by the hook, under which a wait looks like a failure.
+    pub can_wait: bool,
+    /// Whether it has declared a reload hook or a watch of its files.
+    pub is_told: bool,
+    /// Whether it has a node.
+    pub has_node: bool,
 }
 
 /// The part that a pod with a sidecar plays while content comes with a release.
@@ -114,20 +140,29 @@ pub enum Role {
     /// No such content concerns it.
     #[default]
     Ordinary,
-    /// It has the new pod spec, and judges the content.
+    /// It has the new pod spec, or a restart starts it on the content. It judges the content.
     New,
     /// It is being replaced, so it neither judges the content nor tries it.
     Replaced,
     /// It has the new pod spec, whose content is not published. The published files were not
     /// written for it, so its failures say nothing about them.
     Unsuited,
+    /// It may get a candidate, but says nothing about it: a Job's pod beside serving pods, or a new
+    /// pod that has yet to work on any files.
+    Aside,
 }
 
 impl Role {
     /// Whether the pod's health and its refusals count against the files that it has.
     #[must_use]
     pub const fn judges(self) -> bool {
-        matches!(self, Self::Ordinary | Self::New)
+        matches!(self, Self::Ordinary | Self::New | Self::Aside)
+    }
+
+    /// Whether the pod counts in a canary step that gives it the candidate.
+    #[must_use]
+    pub const fn tries(self) -> bool {
+        !matches!(self, Self::Replaced | Self::Aside)
     }
 }
 

@@ -4,6 +4,7 @@ mod configs;
 mod delivery;
 mod gates;
 pub mod health;
+pub mod jobs;
 pub mod outputs;
 pub mod peers;
 pub mod plain_pods;

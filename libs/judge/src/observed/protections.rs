@@ -3,6 +3,18 @@
 use std::collections::BTreeSet;
 
 use jiff::Timestamp;
+use quorate_crds::FailedRelease;
+
+/// What a protected Deployment, which stays at its first new pods, makes of its release.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Guard {
+    /// It waits for no pod.
+    Idle,
+    /// Its first new pods are on trial.
+    Judging,
+    /// They have failed.
+    Halted(Box<FailedRelease>),
+}
 
 /// A line of `helm history`.
 #[derive(Clone, Copy, Debug)]

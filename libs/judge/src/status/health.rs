@@ -175,6 +175,10 @@ fn aftermath(head: &Head, pod: &Pod, inputs: &RolloutInputs) -> Option<(Reason, 
         Damage::Unready => (Reason::PodsUnready, "is still not ready"),
         Damage::Reload => (Reason::ReloadFailing, "has not reloaded its old files"),
         Damage::Gate => (Reason::PodsUnready, "still fails a gate"),
+        Damage::Start => (
+            Reason::RestartNeeded,
+            "still runs as it has started on the change",
+        ),
     };
     Some((
         reason,

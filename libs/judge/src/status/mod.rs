@@ -22,6 +22,7 @@ mod returns;
 mod rollbacks;
 mod run;
 mod sources;
+mod starts;
 mod unstarted;
 mod waiting;
 mod withheld;
@@ -69,6 +70,7 @@ pub use sources::{
     LackingSource, lacking_sources, outdating_sources, short_deadline, trial_warnings,
     with_differing_secrets, with_holds, workload_warnings,
 };
+pub use starts::start_warnings;
 pub use unstarted::{with_start_command, with_waiting_pods};
 pub use withheld::withheld;
 

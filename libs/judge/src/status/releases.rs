@@ -5,7 +5,10 @@ use quorate_crds::{
     DistributedConfig, Phase, Release, ReleaseStage, RollbackCause, Strategy, head::Head,
 };
 
-use super::{ConditionSet, conditions::reconciling};
+use super::{
+    ConditionSet,
+    conditions::{reconciling, stalled},
+};
 use crate::{
     Reason,
     decide::{
@@ -62,6 +65,12 @@ pub fn with_releases(
                 "the pods of {blocked} went down with it, and have their earlier files for about two minutes, in case a new version follows"
             ),
         ),
+        Reason::Published if let Some(workload) = failing_after_abort(head) => stalled(
+            Reason::PodsFailing,
+            format!(
+                "the release of {workload} was aborted, and its older pods keep their earlier files, since one of them has failed with the published ones"
+            ),
+        ),
         Reason::Published if conditions.ready == Some(true) && keeps_other_files() => {
             ConditionSet {
                 ready: Some(false),
@@ -71,6 +80,13 @@ pub fn with_releases(
         }
         _ => conditions,
     }
+}
+
+/// A workload whose older pods cannot use the files of its aborted release.
+fn failing_after_abort(head: &Head) -> Option<&String> {
+    let mut releases = head.rollout_state.health.releases.iter();
+    let (workload, _) = releases.find(|(_, release)| release.fails_after_abort(head.revision))?;
+    Some(workload)
 }
 
 /// Whether [`with_releases`] has kept the last rollback out of these conditions. No other field of
@@ -89,11 +105,19 @@ pub(super) fn next_step(
     inputs: &RolloutInputs,
 ) -> Option<String> {
     let state = &head.rollout_state;
+    if let Some(workload) = failing_after_abort(head) {
+        return Some(format!(
+            "revert the change, or deploy the version of {workload} again that it was written for"
+        ));
+    }
     // A record outlasts the pods that a rollback of the workload has ended.
     let in_stage = |stage: ReleaseStage| {
         let releases = state.health.releases.iter().filter(|(workload, release)| {
             let mut staying = inputs.pods.iter().filter(|pod| !pod.terminating);
-            release.stage() == Some(stage) && staying.any(|pod| is_new(pod, workload, release))
+            let is_own = release.content.iter().any(|content| !content.follows_abort);
+            is_own
+                && release.stage() == Some(stage)
+                && staying.any(|pod| is_new(pod, workload, release))
         });
         Some(name_list(releases.map(|(workload, _)| workload.as_str())))
             .filter(|names| !names.is_empty())
@@ -167,6 +191,13 @@ pub(super) fn notes(
         None => None,
     };
     let mut notes = Vec::new();
+    if inputs.waiting_pods > 0 {
+        notes.push(format!(
+            "the further pods of the restart wait for their files until its first pod has passed, \
+             for at most two minutes; {} ends the wait",
+            inputs.command("promote")
+        ));
+    }
     for (workload, release) in &state.health.releases {
         let pods = || inputs.pods.iter().filter(|pod| !pod.terminating);
         let is_waiting = |pod: &Pod| is_new(pod, workload, release) && !pod.ready;
@@ -179,8 +210,16 @@ pub(super) fn notes(
         }
         let is_held = |pod: &&Pod| {
             let is_own = (pod.health.template.iter()).any(|of| of.workload == *workload);
-            is_own && state.holds(&pod.uid) && !is_new(pod, workload, release)
+            let has_hold = state.holds(&pod.uid) && !is_new(pod, workload, release);
+            is_own && (has_hold || pod.health.awaits_restart)
         };
+        let is_probing = release.stage() == Some(ReleaseStage::Probing);
+        if is_probing && release.content.iter().any(|content| content.follows_abort) {
+            notes.push(format!(
+                "the release of {workload} was aborted, so its older pods keep their earlier files \
+                 until one of them has worked with the published ones"
+            ));
+        }
         let held = name_list(pods().filter(is_held).map(|pod| pod.name.as_str()));
         if !held.is_empty() {
             notes.push(format!(

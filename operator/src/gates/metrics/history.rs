@@ -78,6 +78,8 @@ struct Reading {
     first_asked: Instant,
     at: Instant,
     totals: Option<Totals>,
+    /// Whether the pod lacked the revision.
+    is_baseline: bool,
 }
 
 #[derive(Debug, Default)]
@@ -99,9 +101,15 @@ impl History {
     /// Adds the interval since the last check.
     pub fn record(&mut self, round: &Round<'_>) {
         if round.has_own_past && self.pods.is_empty() {
-            self.remember_past(round);
+            let answers = round.changed.iter();
+            self.remember_past(answers.filter_map(|(_, answer)| round.totals(answer)));
         }
         let mut before = std::mem::take(&mut self.pods);
+        // A fast rolling update may end the old pods before their second reading.
+        if round.baseline.is_empty() && !self.has_memory() {
+            let old_pods = before.values().filter(|reading| reading.is_baseline);
+            self.remember_past(old_pods.filter_map(|reading| reading.totals.clone()));
+        }
         let changed = self.grow(&mut before, round.changed, round);
         let baseline = self.grow(&mut before, round.baseline, round).all;
         let requests = |totals: &Totals| totals.values().map(|count| count.requests).sum();
@@ -151,11 +159,14 @@ impl History {
         }
     }
 
-    /// Takes what pods have served before the first check for the baseline, as for the only pod of
+    /// Whether any counter has a baseline.
+    fn has_memory(&self) -> bool {
+        (self.counters.values()).any(|counter| counter.series.total().baseline.seconds > 0.0)
+    }
+
+    /// Takes all that pods have served without the revision for the baseline, as for the only pod of
     /// a workload.
-    fn remember_past(&mut self, round: &Round<'_>) {
-        let answers = round.changed.iter();
-        let totals = answers.filter_map(|(_, answer)| round.totals(answer));
+    fn remember_past(&mut self, totals: impl Iterator<Item = Totals>) {
         for (name, total) in totals.flatten().take(MAX_SERIES) {
             let series = &mut self.counters.entry(name).or_default().series;
             series.note_lifetime(total);
@@ -182,6 +193,7 @@ impl History {
                 first_asked: old.as_ref().map_or(round.now, |old| old.first_asked),
                 at: round.now,
                 totals: round.totals(answer),
+                is_baseline: round.baseline.iter().any(|(other, _)| other == pod),
             };
             if let Some(old) = &old {
                 let is_warm = old.at - old.first_asked >= round.warm_up;
@@ -269,8 +281,7 @@ impl History {
         let lacks_errors = read().all(|(_, lacks)| *lacks);
         let silence = silence(changed).or_else(|| silence(baseline));
         let counter = read().find_map(|(totals, _)| totals.keys().next());
-        let remembers = |counter: &Counter| counter.series.total().baseline.seconds > 0.0;
-        let has_memory = self.counters.values().any(remembers);
+        let has_memory = self.has_memory();
         let reason = match (self.gravest(rules), silence, counter) {
             (Some((Verdict::Worse, text)), ..) => return Err(GateError::Worse(text)),
             (Some((Verdict::Failing, text)), None, Some(_)) => {

@@ -104,6 +104,12 @@ pub async fn check(
     history.result(&round, rules)
 }
 
+/// Whether the metrics of a pod have a counter that these rules can use; `None` without an answer.
+pub async fn has_counter(caller: &Caller, rules: &MetricsGate, pod: &Subject) -> Option<bool> {
+    let (totals, _) = read(caller, rules, pod).await.ok()?;
+    Some(!totals.is_empty())
+}
+
 async fn read_all<'p>(caller: &Caller, rules: &MetricsGate, pods: &'p [Subject]) -> Answers<'p> {
     let mut answers = Vec::new();
     for some in pods[..pods.len().min(MAX_PODS)].chunks(PODS_AT_ONCE) {

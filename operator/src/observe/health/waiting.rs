@@ -7,7 +7,11 @@ use quorate_injection::request::LABEL;
 use super::{PodSpec, PodStatus};
 use crate::{
     observe::pods::PodObject,
-    store::{Pod, starting_pods::StartingPod},
+    store::{
+        Pod,
+        jobs::{JobPod, JobState},
+        starting_pods::StartingPod,
+    },
 };
 
 /// The name of the injected sidecar.
@@ -23,6 +27,16 @@ const MAX_NAME: usize = 63;
 /// Whether the pod was injected for this config.
 pub(in crate::observe) fn has_sidecar(metadata: &ObjectMeta, spec: &PodSpec, config: &str) -> bool {
     names_config(metadata, config) && spec.init_containers.iter().any(|one| one.name == SIDECAR)
+}
+
+/// Whether a pod can wait for its files without harm. The first pods of several configs could block
+/// each other, and only a startup probe keeps a pod from looking broken meanwhile.
+pub(super) fn can_wait(metadata: &ObjectMeta, spec: &PodSpec) -> bool {
+    let mut sidecars = spec
+        .init_containers
+        .iter()
+        .filter(|one| one.name == SIDECAR);
+    named_configs(metadata).count() == 1 && sidecars.any(|one| one.startup_probe.is_some())
 }
 
 /// Whether a pod asks for this config's files, but has no label that would bring it a sidecar.
@@ -84,9 +98,18 @@ fn with_waiting_sidecar(
     let annotations = metadata.annotations.iter().flatten();
     let pinned = annotations.filter_map(|(key, _)| key.strip_prefix(names::PIN_PREFIX));
     let account = spec.service_account_name.as_deref().unwrap_or("default");
+    let configs: Vec<_> = configs.take(MAX_CONFIGS).map(str::to_owned).collect();
+    let told_of = configs
+        .iter()
+        .filter(|config| super::readers::is_told(metadata, config));
     Some(StartingPod {
         name: metadata.name.clone()?,
-        configs: configs.take(MAX_CONFIGS).map(str::to_owned).collect(),
+        told_of: told_of.cloned().collect(),
+        job: super::jobs::read(metadata, spec, status).map(|pod| JobPod {
+            state: JobState::Starting,
+            ..pod
+        }),
+        configs,
         account: account.to_owned(),
         created_at: (metadata.creation_timestamp.as_ref()).map_or(0, |time| time.0.as_second()),
         // A failing startup probe restarts the sidecar.

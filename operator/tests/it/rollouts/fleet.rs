@@ -333,6 +333,10 @@ impl Fleet {
                 Some(_) => RestartOutcome::Succeeded,
             },
             starting: Vec::new(),
+            waiting_pods: 0,
+            jobs: Vec::new(),
+            guards: BTreeMap::new(),
+            changed_at: None,
             template_changed_at: None,
             times: Times::default(),
             last_restart_age: self.restarted_at.map(|at| {

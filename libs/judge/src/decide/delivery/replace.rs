@@ -4,7 +4,7 @@
 //! |---|---|
 //! | Is ready | Only by an eviction, within its budget |
 //! | Keeps crashing, cannot be created, or has yet to run | Even if others are down |
-//! | Has been ready, and is not now | While the others are well, if its content was rejected or the deadline has passed |
+//! | Has been ready, and is not now | While no outage is likely, if its content was rejected or the deadline has passed |
 //! | Runs, and has yet to become ready | After the deadline, unless it is a surplus pod |
 //!
 //! A *member* is a pod of a StatefulSet, which may be waiting for a quorum of the others.
@@ -23,7 +23,7 @@ use crate::{
             stage::{down_for, running_for},
         },
     },
-    observed::{Availability, Pod, Succession, Template},
+    observed::{Availability, Pod, Succession, Template, health::Role},
 };
 
 /// Why the operator ends a pod.
@@ -311,6 +311,18 @@ pub fn victims_to_evict(inputs: &RolloutInputs, deadline: i64) -> Vec<&Pod> {
         .collect()
 }
 
+/// Whether a pod has lost its readiness together with all its peers, although the change cannot
+/// explain that alone: a peer has never had the change, or the pod has worked after starting on it.
+/// The pod may then recover by itself, while its successor may be unable to start.
+fn is_outage_likely(pod: &Pod, victims: Victims<'_>, peers: &Peers<'_>) -> bool {
+    let has_worked_with_it = pod.health.role == Role::Unsuited;
+    let has_untouched_peer = peers.beside(pod).any(|peer| !victims.has(peer));
+    (has_worked_with_it || has_untouched_peer)
+        && peers
+            .beside(pod)
+            .all(|peer| Stage::of(peer) == Stage::Unready)
+}
+
 fn victim_to_evict<'a>(victims: Victims<'a>, peers: &Peers<'a>, deadline: i64) -> Option<&'a Pod> {
     let successors = || peers.staying().filter(|pod| victims.is_successor(pod));
     let have_helped = successors().all(|pod| pod.ready && victims.damage(pod).is_none())
@@ -329,6 +341,9 @@ fn victim_to_evict<'a>(victims: Victims<'a>, peers: &Peers<'a>, deadline: i64) -
             Stage::Ready => *damage == Damage::Reload || has_ready_peer,
             Stage::Crashing | Stage::Uncreatable | Stage::Preparing => {
                 !is_member || peers.are_ready_below(pod, None)
+            }
+            Stage::Unready if is_outage_likely(pod, victims, peers) && down_for(pod) < deadline => {
+                false
             }
             Stage::Unready => !is_member || peers.are_well_beside(pod),
             Stage::Starting if !is_member && has_ready_peer => true,

@@ -14,7 +14,10 @@ use quorate_crds::{
 use super::{Timeline, Times, Verdict, proofs};
 use crate::observed::{
     GateState, ObservedWorkload, Pod, ReplicaReport, Succession, TemplateVersion,
-    health::PodTemplate, plain_pods::PlainPods,
+    health::{Lifetime, PodTemplate},
+    jobs::JobPod,
+    plain_pods::PlainPods,
+    protections::Guard,
 };
 
 /// What the restarts say about the published revision.
@@ -184,6 +187,13 @@ pub struct RolloutInputs {
     pub oldest_starting_pod: Option<String>,
     /// The templates of the starting pods that will follow the published Secret.
     pub starting: Vec<PodTemplate>,
+    /// How many of them wait until the first pod of their restart has passed. They are in no other
+    /// list.
+    pub waiting_pods: usize,
+    /// The pods of Jobs that read the config, while they start or a change concerns them.
+    pub jobs: Vec<JobPod>,
+    /// By their names, the protected Deployments whose sidecars read the config.
+    pub guards: BTreeMap<String, Guard>,
     /// Whether the error rates that pods declare are compared, although no gate asks for that.
     pub compares_error_rates: bool,
     /// The reports of the living pods, by pod uid.
@@ -221,6 +231,8 @@ pub struct RolloutInputs {
     pub target: String,
     /// The author of the last change to the config or its sources.
     pub changed_by: Option<String>,
+    /// The time of that change.
+    pub changed_at: Option<Timestamp>,
     /// The term of this operator's leadership; 0 without leader election.
     pub term: u64,
     /// The current time.
@@ -339,6 +351,14 @@ impl RolloutInputs {
     /// The reporting pods whose health and refusals count against their files.
     pub fn judging(&self) -> impl Iterator<Item = (&Pod, &ReplicaReport)> {
         self.reporting().filter(|(pod, _)| pod.health.role.judges())
+    }
+
+    /// Whether any pod with a sidecar is meant to run until it is deleted.
+    #[must_use]
+    pub fn has_serving_pods(&self) -> bool {
+        let mut reporting = self.reporting();
+        reporting.any(|(pod, _)| pod.health.lifetime == Lifetime::Service)
+            || !self.starting.is_empty()
     }
 
     /// The templates of all pods that stay, including those that have no files yet.

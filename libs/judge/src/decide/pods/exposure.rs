@@ -178,7 +178,13 @@ impl<'a> Exposure<'a> {
         } else {
             0
         };
-        health.length(incident)
+        // A pod is not late for the time in which it has waited for its first files.
+        let waited = if self.has_started_with_files() {
+            (self.since - incident.from).max(0)
+        } else {
+            0
+        };
+        health.length(incident) - waited
             >= Times::GRACE
                 .max(health.probes.recovery + 5)
                 .saturating_add(start)

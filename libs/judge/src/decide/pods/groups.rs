@@ -11,7 +11,7 @@ use quorate_crds::{ActiveRollout, head::Head};
 use super::{Exposure, Stage, canaries, readers, started};
 use crate::{
     decide::facts::{PinnedPod, RolloutInputs, proofs},
-    observed::Pod,
+    observed::{Pod, health::Role},
 };
 
 /// The pods on both sides of a change.
@@ -40,7 +40,8 @@ impl<'a> Groups<'a> {
         let unchanged = inputs
             .following()
             .filter(|(_, report)| !report.has_files_of(active.proposal.revision))
-            .map(|(pod, _)| pod);
+            .map(|(pod, _)| pod)
+            .filter(|pod| pod.health.role != Role::Aside);
         let pinned = inputs.staying_pinned().map(|pinned| &pinned.pod);
         let new = canaries(active, inputs);
         Self {

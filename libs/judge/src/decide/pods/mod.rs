@@ -23,7 +23,7 @@ use quorate_crds::{ActiveRollout, IntOrPercent, Rollout, Span, Strategy, head::H
 use quorate_injection::protection::bake;
 
 use super::facts::{Arrival, RolloutInputs, Times, Window, proofs};
-use crate::observed::{Pod, health::Role};
+use crate::observed::Pod;
 
 pub use exposure::{Baseline, Exposure};
 pub use groups::{Groups, old_pods};
@@ -39,7 +39,7 @@ pub use victims::{Damage, Victims};
 #[must_use]
 pub fn canaries<'a>(active: &ActiveRollout, inputs: &'a RolloutInputs) -> Vec<Exposure<'a>> {
     let exposed = inputs.following().filter(|(pod, report)| {
-        pod.health.role != Role::Replaced && report.has_files_of(active.proposal.revision)
+        pod.health.role.tries() && report.has_files_of(active.proposal.revision)
     });
     exposed
         .map(|(pod, report)| Exposure {

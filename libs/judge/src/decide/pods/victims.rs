@@ -15,6 +15,8 @@ pub enum Damage {
     Reload,
     /// A gate fails on it.
     Gate,
+    /// It has started on the content that was rolled back, and may have read it only then.
+    Start,
 }
 
 /// The pods of a config since its last rollback.
@@ -71,7 +73,10 @@ impl<'a> Victims<'a> {
         let recheck = health.recheck.filter(|of| of.at >= oldest);
         let (damage, since) = (unready.map(|down| (Damage::Unready, down.seen_at)))
             .or(reload.map(|_| (Damage::Reload, self.at)))
-            .or_else(|| Some((Damage::Gate, recheck?.failing_since?)))?;
+            .or_else(|| Some((Damage::Gate, recheck?.failing_since?)))
+            .or(health
+                .has_rejected_start
+                .then_some((Damage::Start, self.at)))?;
         Some((damage, since.max(self.at)))
     }
 
@@ -105,9 +110,8 @@ impl<'a> Victims<'a> {
     /// rollback may have another problem. It is left out, so that it does not delay a correction.
     pub fn down(self) -> impl Iterator<Item = &'a Pod> {
         self.staying().filter(move |pod| {
-            self.damage_until(pod, self.at + Times::REPORT_LAG)
-                .is_some()
-                && self.has(pod)
+            let damage = self.damage_until(pod, self.at + Times::REPORT_LAG);
+            damage.is_some_and(|(damage, _)| damage != Damage::Start) && self.has(pod)
         })
     }
 

@@ -51,6 +51,15 @@ impl RejectedChanges<'_> {
         }
     }
 
+    /// Adds the present digest of a pod spec to the verdicts that have its earlier one.
+    pub fn carry_over_judge(&mut self, earlier: &str, present: &str) {
+        for rejected in &mut self.state.health.rejected {
+            if rejected.judges.remove(earlier) {
+                rejected.judges.insert(present.to_owned());
+            }
+        }
+    }
+
     /// Replaces the digest of a pod spec that an earlier version of the operator has computed.
     pub fn carry_over_code(&mut self, earlier: &str, present: &str) {
         for rejected in &mut self.state.health.rejected {

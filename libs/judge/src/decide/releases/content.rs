@@ -12,7 +12,7 @@ use quorate_crds::{
     Releases, ReplicaState, ReturnReason, RolledBack, RolloutState, Strategy,
 };
 
-use super::Step;
+use super::{Step, change::Standing};
 use crate::{
     decide::{
         facts::{Desired, RolloutInputs, Times, rollout_of},
@@ -65,13 +65,13 @@ pub(super) fn replaced_specs(releases: &Releases) -> BTreeSet<String> {
         .collect()
 }
 
-/// Where the desired content stands.
-#[derive(Clone, Copy)]
-enum Standing<'a> {
-    Published,
-    /// It is on trial as a candidate, or is about to be proposed or published.
-    Pending,
-    Rejected(&'a RolledBack),
+/// Whether a pod has refused its first files, has crashed, or hangs in its start.
+pub(super) fn fails_to_start(exposure: Exposure<'_>, report: &ReplicaReport) -> bool {
+    let health = &exposure.pod.health;
+    let has_no_files = report.state == ReplicaState::Rejected && report.running_revision.is_none();
+    let hangs = (health.start.running_since)
+        .is_some_and(|start| health.listed_at - start >= Times::STRAY + health.probes.startup);
+    has_no_files || health.crashes() > 0 || hangs
 }
 
 impl<'a> Step<'a> {
@@ -107,17 +107,7 @@ impl<'a> Step<'a> {
     }
 
     fn standing(self, desired: &Desired) -> Standing<'a> {
-        let (head, retry) = (self.head, self.context.inputs.control.retry);
-        match &head.rollout_state.rolled_back {
-            _ if desired.is_known_as(&head.hash, head.inputs.as_ref()) => Standing::Published,
-            Some(rollback)
-                if desired.is_known_as(&rollback.hash, rollback.inputs.as_ref())
-                    && retry != Some(rollback.revision) =>
-            {
-                Standing::Rejected(rollback)
-            }
-            _ => Standing::Pending,
-        }
+        Standing::of(desired, self.context, self.head)
     }
 
     /// Whether the content of the release is on trial, or is about to be.
@@ -142,15 +132,7 @@ impl<'a> Step<'a> {
     /// Whether the new pods have failed on the published files, and none has worked.
     fn cannot_start(self, release: &Release) -> bool {
         let pods = self.new_pods(release);
-        let has_failed = pods.iter().any(|(exposure, report)| {
-            let health = &exposure.pod.health;
-            let has_no_files =
-                report.state == ReplicaState::Rejected && report.running_revision.is_none();
-            let hangs = (health.start.running_since).is_some_and(|start| {
-                health.listed_at - start >= Times::STRAY + health.probes.startup
-            });
-            has_no_files || health.crashes() > 0 || hangs
-        });
+        let has_failed = (pods.iter()).any(|(exposure, report)| fails_to_start(*exposure, report));
         release.since.is_some() && has_failed && !pods.iter().any(|(exposure, _)| exposure.works())
     }
 
@@ -323,6 +305,7 @@ fn trial(hash: &str, after: i64) -> ReleaseContent {
         after,
         harms_predecessors: false,
         is_retried: false,
+        follows_abort: false,
         probes: BTreeSet::new(),
     }
 }

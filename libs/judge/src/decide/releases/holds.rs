@@ -108,6 +108,9 @@ impl Publication<'_> {
                 ..
             }
         );
+        let follows_abort = release.content.iter().any(|content| content.follows_abort);
+        let was_tried = matches!(self.action, Action::PublishCandidate)
+            && rollout_of(self.spec).strategy == Strategy::Canary;
         match on_trial {
             Some(content) if is_rollback && content.hash == before.hash => {
                 release.current.hold = hold(None);
@@ -126,6 +129,8 @@ impl Publication<'_> {
                 }
                 release.current.follow_published();
             }
+            // The pods that an abort has left on older files have tried this content in its steps.
+            _ if follows_abort && was_tried => release.current.follow_published(),
             _ if is_rollback || release.since.is_some() => {}
             _ => (release.predecessors.iter_mut())
                 .for_each(quorate_crds::PodSpecFiles::follow_published),

@@ -11,14 +11,25 @@
 //! 4. If the content is rolled back, `way_back` tries the old files on one new pod before the
 //!    others lose theirs.
 //!
-//! `unknown_specs` covers the pods that tell no pod spec, and `blocked_members` a StatefulSet that
-//! cannot create its first new pod. A protected workload needs none of this, since each of its pods
-//! has its own copies.
+//! `unknown_specs` covers the pods that tell no pod spec, `blocked_members` a StatefulSet that
+//! cannot create its first new pod, `aborts` a predecessor that becomes the newest again, and
+//! `guards` a release that its protected Deployment halts.
+//!
+//! Other pods are deployed with a change too, and start on it: see `restarts`, `jobs` and
+//! `newcomers`. `older_starts` records the pods that have missed their change. A protected workload
+//! needs none of this, since each of its pods has its own copies.
 
+mod aborts;
 mod blocked_members;
+mod change;
 mod content;
+mod guards;
 pub mod holds;
+mod jobs;
+mod newcomers;
+mod older_starts;
 mod order;
+mod restarts;
 pub mod roles;
 mod unknown_specs;
 mod way_back;
@@ -29,6 +40,7 @@ use quorate_crds::{
     RolloutState, head::Head,
 };
 
+use self::{change::Change, jobs::Jobs};
 use super::{
     facts::{Action, DecisionInput, RolloutInputs, Times},
     pods::Exposure,
@@ -37,6 +49,7 @@ use super::{
 use crate::observed::{Pod, ReplicaReport};
 
 pub use content::{Restraint, restraint};
+pub use guards::verdict_of_halt;
 
 /// Brings the records up to date. Returns `None` if they are.
 #[must_use]
@@ -44,14 +57,20 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     let inputs = context.inputs;
     let outdated = unknown_specs::outdated_rollback(context, head);
     let has_nothing_to_record = head.rollout_state.health.releases.is_empty()
+        && head.rollout_state.health.jobs.is_empty()
         && inputs.templates().next().is_none()
+        && inputs.jobs.is_empty()
         && outdated.is_none();
     if context.spec.workload.is_some() || has_nothing_to_record {
         return None;
     }
+    // The digests of earlier operators are worth no write of their own.
+    let with_present_digests = order::with_present_digests(head, inputs);
+    let head = with_present_digests.as_ref().unwrap_or(head);
+    let change = &Change::of(context, head);
     let mut state = head.rollout_state.clone();
     let mut releases = std::mem::take(&mut state.health.releases);
-    order::update(&mut releases, context, head);
+    order::update(&mut releases, context, (head, change));
     holds::note_secrets(&mut state, context, head);
     let replaced = content::replaced_specs(&releases);
     for (workload, release) in &mut releases {
@@ -62,15 +81,27 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
         };
         if context.spec.pin.is_some() {
             step.follow_pin(release);
-        } else {
+        } else if !step.follow_abort(release, change, &state) {
             step.follow_content(release, &replaced, &mut state);
             if !step.await_release(release, &mut state) {
                 step.find_way_back(release, &mut state);
                 step.review_holds(release, &state);
             }
         }
+        step.note_deploy(release, change);
+        step.follow_restart(release, change);
+        step.follow_newcomer(release, change);
+        if let Some(deploy) = &mut release.deploy {
+            step.note_older_starts(deploy, change);
+        }
     }
     state.health.releases = releases;
+    let jobs = Jobs {
+        context,
+        head,
+        change,
+    };
+    jobs.update(&mut state.health);
     if let Some(rollback) = outdated.filter(|rollback| state.rolled_back.as_ref() == Some(rollback))
     {
         let comeback = Comeback {

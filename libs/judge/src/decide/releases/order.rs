@@ -9,9 +9,12 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use quorate_crds::{MAX_WORKLOADS, PodSpecFiles, Release, Releases, head::Head};
 
-use super::{template_in, works};
+use super::{change::Change, template_in, works};
 use crate::{
-    decide::facts::{DecisionInput, Times, rollout_of},
+    decide::{
+        facts::{DecisionInput, RolloutInputs, Times, rollout_of},
+        rejected_changes::RejectedChanges,
+    },
     observed::health::PodTemplate,
 };
 
@@ -19,8 +22,35 @@ use crate::{
 const MAX_TEMPLATES: usize = 4;
 const MAX_PREDECESSORS: usize = 3;
 
+/// The head with the digests that its pod specs have now, or `None` if it has those already. Earlier
+/// operators left the probes out, and their digest is the start of the present one.
+pub(super) fn with_present_digests(head: &Head, inputs: &RolloutInputs) -> Option<Head> {
+    let releases = &head.rollout_state.health.releases;
+    let outdated = inputs.templates().filter_map(|pod| {
+        let earlier = &releases.get(&pod.workload)?.spec_of(&pod.hash)?.digest;
+        (pod.spec != *earlier && pod.spec.starts_with(earlier)).then_some((earlier, pod))
+    });
+    let outdated: Vec<_> = outdated.collect();
+    let mut head = (!outdated.is_empty()).then(|| head.clone())?;
+    for (earlier, pod) in outdated {
+        let state = &mut head.rollout_state;
+        RejectedChanges::of(state).carry_over_judge(earlier, &pod.spec);
+        let release = state.health.releases.get_mut(&pod.workload)?;
+        for spec in std::iter::once(&mut release.current).chain(&mut release.predecessors) {
+            if spec.has(&pod.hash) {
+                spec.digest.clone_from(&pod.spec);
+            }
+        }
+    }
+    Some(head)
+}
+
 /// Adds new workloads and templates, and ends the releases that are complete.
-pub(super) fn update(releases: &mut Releases, context: &DecisionInput<'_>, head: &Head) {
+pub(super) fn update(
+    releases: &mut Releases,
+    context: &DecisionInput<'_>,
+    (head, change): (&Head, &Change<'_>),
+) {
     let mut workloads = BTreeMap::<&str, Vec<_>>::new();
     for template in context.inputs.templates() {
         workloads
@@ -44,6 +74,9 @@ pub(super) fn update(releases: &mut Releases, context: &DecisionInput<'_>, head:
         };
         let release = releases.entry(name.to_owned()).or_default();
         let newest = release.current.digest.clone();
+        if release.current.templates.is_empty() {
+            release.since = workload.deployed_at(head, change);
+        }
         for pod in &workload.pods {
             workload.add(release, pod);
         }
@@ -52,7 +85,7 @@ pub(super) fn update(releases: &mut Releases, context: &DecisionInput<'_>, head:
             begin(release, earlier, context.inputs.now);
         }
         // A return gets one look at its content, even if the other pods are gone already.
-        if release.current.digest == newest {
+        if release.current.digest == newest || newest.is_empty() {
             workload.end_if_complete(release);
         }
     }
@@ -83,6 +116,18 @@ impl Workload<'_> {
 
     fn has_pods(&self, spec: &PodSpecFiles) -> bool {
         self.pods_of(spec).next().is_some()
+    }
+
+    /// When a workload without a record was deployed, if that is a release. It is none if the
+    /// workload is only new to this operator, or is installed together with the first files.
+    fn deployed_at(&self, head: &Head, change: &Change<'_>) -> Option<Timestamp> {
+        let (now, created_at) = (self.context.inputs.now, self.pods.first()?.created_at);
+        let is_recent = |second: i64| now.as_second() - second < Times::RELEASE_LEAD;
+        let is_installation = change.is_published()
+            && head.previous_hash.is_none()
+            && is_recent(head.decided_at.as_second());
+        (is_recent(created_at) && !is_installation)
+            .then(|| Timestamp::from_second(created_at).map_or(now, |at| at.min(now)))
     }
 
     /// Lists the template of a pod. Webhooks may make the pods of one template differ, so the
@@ -199,10 +244,17 @@ impl Workload<'_> {
         let working =
             listed.filter(|pod| template_in(self.name, pod).is_some_and(is_new) && works(pod));
         let new: Vec<_> = self.pods_of(&release.current).collect();
+        let deadline = rollout_of(spec).progress_deadline().seconds().cast_signed();
+        // A new workload that never works must not become the only judge of every later change.
+        let is_new_workload = release.predecessors.is_empty();
+        let is_overdue = |since| inputs.seconds_since(since).cast_signed() >= deadline;
+        if is_new_workload && release.since.is_some_and(is_overdue) {
+            release.since = None;
+            return;
+        }
         let Some(youngest) = new.last().filter(|_| working.count() == new.len()) else {
             return;
         };
-        let deadline = rollout_of(spec).progress_deadline().seconds().cast_signed();
         let stands_still = inputs.now.as_second() - youngest.created_at >= deadline;
         let exists = |spec: &PodSpecFiles| {
             let mut all = inputs

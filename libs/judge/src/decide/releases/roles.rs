@@ -1,36 +1,173 @@
-//! Gives each pod its part in the trial of content that came with a release.
+//! Gives each pod its part in the trial of a change.
 
-use quorate_crds::{ReleaseStage, StartUp, head::Head};
+use quorate_crds::{
+    Deploy, FurtherPods, Release, ReleaseStage, RestartTrial, Rollout, StartUp, Strategy,
+    head::Head, pod_id,
+};
 
-use crate::observed::{Pod, health::Role};
+use crate::{
+    decide::{
+        facts::{RolloutInputs, Traits},
+        pods::Exposure,
+    },
+    observed::{
+        Pod, ReplicaReport,
+        health::{Lifetime, PodTemplate, Role},
+    },
+};
 
 /// Sets the role of each pod, and what is expected of the start of a new one.
-pub fn assign(pods: &mut [Pod], head: &Head) {
+pub fn assign(inputs: &mut RolloutInputs, rollout: &Rollout, head: &Head) {
+    set_waiting_pods_aside(inputs, head);
     let health = &head.rollout_state.health;
     // A new version may start more slowly than its predecessor, so it gets the whole deadline.
     let usual = StartUp {
         seconds: i64::MAX,
         crashes: (health.starts.iter().map(|known| known.start.crashes).max()).unwrap_or_default(),
     };
-    for pod in pods {
-        pod.health.role = role(pod, head).unwrap_or_default();
+    // A Job uses other parts of the files than a service, so it cannot speak for serving pods.
+    let are_jobs_aside = rollout.strategy == Strategy::Canary && inputs.has_serving_pods();
+    for pod in &mut inputs.pods {
+        let report = inputs.replicas.get(&pod.uid);
+        pod.health.role = if are_jobs_aside && pod.health.lifetime != Lifetime::Service {
+            Role::Aside
+        } else {
+            role(pod, report, head).unwrap_or_default()
+        };
         if pod.health.role == Role::New {
             pod.health.usual = Some(usual);
         }
+        pod.health.has_rejected_start = has_rejected_start(pod, head);
     }
+    excuse_pods_that_restart(inputs, rollout, head);
 }
 
-fn role(pod: &Pod, head: &Head) -> Option<Role> {
-    let template = pod.health.template.as_ref()?;
+fn release_of<'a>(template: &PodTemplate, head: &'a Head) -> Option<&'a Release> {
     let release = head.rollout_state.health.releases.get(&template.workload)?;
-    release.spec_of(&template.hash)?;
-    if release.awaited_since.is_some() && head.rollout_state.rollout.is_none() {
+    release.spec_of(&template.hash).map(|_| release)
+}
+
+/// The trial of a change with the restart that has brought this template.
+fn restart_of<'a>(template: &PodTemplate, head: &'a Head) -> Option<&'a RestartTrial> {
+    let deploy = release_of(template, head)?.deploy.as_ref()?;
+    (deploy.restart.as_ref()).filter(|_| deploy.template == template.hash)
+}
+
+fn role(pod: &Pod, report: Option<&ReplicaReport>, head: &Head) -> Option<Role> {
+    let (template, state) = (pod.health.template.as_ref()?, &head.rollout_state);
+    let (release, id) = (release_of(template, head)?, pod_id(&pod.uid));
+    if release.awaited_since.is_some() && state.rollout.is_none() {
         return Some(Role::Replaced);
     }
-    match (release.stage()?, release.current.has(&template.hash)) {
+    if release.newcomer.as_ref() == Some(&id) {
+        return Some(Role::Aside);
+    }
+    if tries_with_restart(pod, report, head) {
+        return Some(Role::New);
+    }
+    let (content, is_current) = (
+        release.content.as_ref()?,
+        release.current.has(&template.hash),
+    );
+    if content.follows_abort {
+        let is_held = is_current && state.rollout.is_none() && !release.is_probe(&id);
+        return is_held.then_some(Role::Unsuited);
+    }
+    match (content.stage, is_current) {
         (ReleaseStage::Trying, true) => Some(Role::New),
         (ReleaseStage::Trying, false) => Some(Role::Replaced),
         (ReleaseStage::Over, _) | (_, false) => None,
         (_, true) => Some(Role::Unsuited),
+    }
+}
+
+/// Whether a pod of a restart has started on the candidate, or is about to.
+fn tries_with_restart(pod: &Pod, report: Option<&ReplicaReport>, head: &Head) -> bool {
+    let trial = (pod.health.template.as_ref()).and_then(|template| restart_of(template, head));
+    let Some((trial, active)) = trial.zip(head.rollout_state.rollout.as_ref()) else {
+        return false;
+    };
+    if trial.has_ended || trial.hash != active.proposal.hash || active.mode.step().is_none() {
+        return false;
+    }
+    let has_started_on_it = report.is_some_and(|report| {
+        let since = report.switched_at().unwrap_or_default();
+        report.has_files_of(active.proposal.revision)
+            && Exposure { pod, since }.has_started_with_files()
+    });
+    let id = pod_id(&pod.uid);
+    trial.is_first(&id)
+        || (trial.admits(&id) && (has_started_on_it || pod.health.start.ready.is_none()))
+}
+
+/// Whether a pod of a restart has started on a change that was then found to be bad, and still runs.
+/// Its program may have read the change only at its start, so the old files need not heal it.
+fn has_rejected_start(pod: &Pod, head: &Head) -> bool {
+    let state = &head.rollout_state;
+    let trial = (pod.health.template.as_ref()).and_then(|template| restart_of(template, head));
+    let Some(trial) = trial.filter(|trial| trial.has_ended && trial.admits(&pod_id(&pod.uid)))
+    else {
+        return false;
+    };
+    let Some(rejected) = state.rejected(&trial.hash) else {
+        return false;
+    };
+    let may_be_outage = rejected
+        .cause
+        .is_none_or(|cause| Traits::of(cause).is_weak_evidence);
+    let has_run_since = (pod.health.start.oldest_run)
+        .is_some_and(|started_at| started_at < rejected.rollback.at.as_second());
+    has_run_since && !may_be_outage
+}
+
+/// Takes the pods that wait for the first step out of the lists. They have no files, so they say
+/// nothing about any content, and they lack no access.
+fn set_waiting_pods_aside(inputs: &mut RolloutInputs, head: &Head) {
+    let waits = |pod: &&PodTemplate| {
+        let is_asked_to = restart_of(pod, head).is_some_and(|trial| {
+            !trial.has_ended
+                && trial.further_pods == FurtherPods::Wait
+                && trial.began.is_some()
+                && !trial.is_first(&pod_id(&pod.pod))
+        });
+        is_asked_to && !inputs.replicas.contains_key(&pod.pod)
+    };
+    let waiting: Vec<_> = inputs.starting.iter().filter(waits).collect();
+    (inputs.pods).retain(|pod| waiting.iter().all(|of| of.pod != pod.uid));
+    (inputs.without_access).retain(|pod| waiting.iter().all(|of| of.name != pod.name));
+    inputs.waiting_pods = waiting.len();
+}
+
+/// A pod that a restart is about to replace needs no further restart for its new files.
+fn excuse_pods_that_restart(inputs: &mut RolloutInputs, rollout: &Rollout, head: &Head) {
+    let (now, deadline) = (
+        inputs.now.as_second(),
+        rollout.progress_deadline().seconds(),
+    );
+    let is_moving = |(workload, deploy): &(&String, &Deploy)| {
+        inputs.templates().any(|pod| {
+            pod.workload == **workload
+                && pod.hash == deploy.template
+                && now - pod.created_at < deadline.cast_signed()
+        })
+    };
+    let deploys = head.rollout_state.health.releases.iter();
+    let moving: Vec<_> = deploys
+        .filter_map(|(workload, release)| Some((workload, release.deploy.as_ref()?)))
+        .filter(is_moving)
+        .collect();
+    for pod in inputs
+        .pods
+        .iter_mut()
+        .filter(|pod| !pod.health.outdated.is_empty())
+    {
+        let is_replaced = pod.health.template.iter().any(|own| {
+            (moving.iter())
+                .any(|(workload, deploy)| own.workload == **workload && own.hash != deploy.template)
+        });
+        if is_replaced {
+            pod.health.outdated.clear();
+            pod.health.awaits_restart = true;
+        }
     }
 }

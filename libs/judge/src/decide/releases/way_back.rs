@@ -248,7 +248,7 @@ fn has_started(exposure: Exposure<'_>) -> bool {
 
 /// Whether a pod works with its files: it has started on them, or its probes have had the time to
 /// notice a failure.
-fn runs_on_its_files(exposure: Exposure<'_>, report: &ReplicaReport) -> bool {
+pub(super) fn runs_on_its_files(exposure: Exposure<'_>, report: &ReplicaReport) -> bool {
     let needed = exposure.notice().cast_signed().max(Times::GRACE);
     let has_lasted =
         exposure.pod.health.listed_at - exposure.since >= needed && exposure.is_steady(needed);

@@ -70,7 +70,7 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     // The new pods of a release may be unable to start without the content that came with the
     // release, so that content does not wait for the bake time.
     let is_awaited =
-        (context.desired.iter()).any(|new| head.rollout_state.comes_with_release(&new.hash));
+        (context.desired.iter()).any(|new| head.rollout_state.comes_with_deploy(&new.hash));
     if has_successor && (rollout.strategy == Strategy::Immediate || is_undone || is_awaited) {
         return None;
     }

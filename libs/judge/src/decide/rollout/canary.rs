@@ -2,7 +2,7 @@
 //!
 //! A step chooses its canary pods among those that report ([`selection`]).
 //! Pods created during a step run the published revision until the next step, unless the candidate
-//! came with their pod spec.
+//! was deployed with them.
 //!
 //! A step is complete when the canary pods have applied the candidate, the bake time is over and
 //! every gate has passed. Stale pods are not chosen. In a large cluster some pod is usually unable
@@ -99,7 +99,7 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
     );
     for (pod, replica) in inputs
         .reporting()
-        .filter(|(pod, _)| matches(&pod.placement) && pod.health.role != Role::Replaced)
+        .filter(|(pod, _)| matches(&pod.placement) && pod.health.role.tries())
     {
         let state = replica.refers_to(&active.proposal).then_some(replica.state);
         // A pod that has kept a value from the last rollback refuses any files until it is
@@ -127,7 +127,7 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
     // If all pods belong to Jobs, possibly none of them lives as long as a bake time, and the step
     // would never end. So a pod that has succeeded with the candidate counts as having applied it.
     let matching = || inputs.pods.iter().filter(|pod| matches(&pod.placement));
-    if matching().all(|pod| pod.health.lifetime != Lifetime::Service) {
+    if matching().all(|pod| pod.health.lifetime != Lifetime::Service && pod.health.role.tries()) {
         for pod in matching().filter(|pod| pod.health.lifetime == Lifetime::Succeeded) {
             let report = inputs.replicas.get(&pod.uid);
             if report
@@ -272,7 +272,12 @@ pub(super) fn evaluate(
     } else if rules.pause.is_some() {
         step.wait_for_person(progress)
     } else if index == 0
-        && !selection::has_pods(&active.mode)
+        && own.selected == 0
+        && step.choice.guests().is_first_pod_coming(active.since)
+    {
+        step.wait_for_first_pod(progress)
+    } else if index == 0
+        && !step.choice.has_judges(&active.mode)
         && step.choice.awaits_release(active.since)
     {
         step.wait_for_release(progress)
@@ -330,9 +335,10 @@ impl RunningStep<'_> {
     /// The step with the new pods of a release, and without the pods that they replace. The step's
     /// time begins anew if it has no canary pod so far.
     fn with_release(&self) -> Option<ActiveRollout> {
-        let is_first = self.tally.selected == 0;
+        let mode = self.choice.with_release(self.active)?;
+        let is_first = self.tally.selected == 0 && self.choice.has_judges(&mode);
         Some(ActiveRollout {
-            mode: self.choice.with_release(self.active)?,
+            mode,
             since: if is_first {
                 self.inputs.now
             } else {
@@ -340,6 +346,18 @@ impl RunningStep<'_> {
             },
             ..self.active.clone()
         })
+    }
+
+    fn wait_for_first_pod(&self, progress: Progress) -> Evaluation {
+        let progress = Progress {
+            message: format!(
+                "{}: waiting for the first pod of the restart",
+                self.step_name
+            ),
+            recheck_after: Some(1),
+            ..progress
+        };
+        (RolloutOutcome::Wait, progress)
     }
 
     fn wait_for_release(&self, progress: Progress) -> Evaluation {
@@ -439,7 +457,7 @@ impl RunningStep<'_> {
         let had_victims = matches!((&active.mode, &inputs.victims),
             (RolloutMode::CanaryPods { pods, .. }, Some(victims))
                 if pods.is_subset(&victims.pods));
-        let was_shown = selection::has_pods(&active.mode) && !had_victims;
+        let was_shown = self.choice.has_judges(&active.mode) && !had_victims;
         let (wanted, late) = if rules.is_targeted() {
             (
                 " with the step's labels, zones and nodes",
@@ -629,6 +647,15 @@ impl RunningStep<'_> {
         progress.message = format!("{}; the step is complete", self.counts());
         let mode = self.after_offer().or_else(|| self.next_step());
         let Some(mode) = mode else {
+            // A deploy tool must not see the config succeed before its Deployment halts.
+            let guard = self.choice.guests().undecided_guard();
+            if let Some(workload) = guard.filter(|_| self.remaining > 0) {
+                progress.message = format!(
+                    "{}; waiting for the release of {workload} to pass its own trial",
+                    self.counts()
+                );
+                return (RolloutOutcome::Wait, progress);
+            }
             return (RolloutOutcome::Accept, progress);
         };
         let next = ActiveRollout {

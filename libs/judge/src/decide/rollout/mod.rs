@@ -9,6 +9,7 @@
 
 pub mod bake;
 mod canary;
+mod guests;
 pub mod passed;
 mod quorum;
 pub(super) mod records;

@@ -4,7 +4,8 @@
 //! those pods are chosen.
 //!
 //! If the candidate came with a release, its new pods join each step, and the pods that they
-//! replace are never chosen.
+//! replace are never chosen. The first pod of a restart takes the place of the older pods in the
+//! first step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +14,7 @@ use quorate_crds::{
     ActiveRollout, ContentRef, IntOrPercent, Rollout, RolloutMode, Step, head::Head, pod_id, rank,
 };
 
+use super::guests::Guests;
 use crate::{
     decide::{
         facts::RolloutInputs,
@@ -94,12 +96,31 @@ enum Fitness {
     Impaired,
 }
 
-impl Choice<'_> {
+impl<'a> Choice<'a> {
+    pub const fn guests(self) -> Guests<'a> {
+        Guests {
+            head: self.head,
+            proposal: self.proposal,
+            inputs: self.inputs,
+        }
+    }
+
+    /// Whether a step has chosen any pod that judges the candidate.
+    pub fn has_judges(self, mode: &RolloutMode) -> bool {
+        match mode {
+            RolloutMode::CanaryPods { pods, .. } => !pods.is_subset(&self.guests().bystanders()),
+            other => has_pods(other),
+        }
+    }
+
     /// Whether the first step, which began at this time, must not choose pods yet. If the candidate
     /// is meant for a release, an old pod may crash on it just while the release ends another old
     /// pod. So the step waits while the first pod of a release may still come.
     pub fn awaits_release(self, since: Timestamp) -> bool {
         let state = &self.head.rollout_state;
+        if self.guests().is_first_pod_coming(since) {
+            return true;
+        }
         let has_its_pods = state.comes_with_release(&self.proposal.hash)
             || state.health.interrupted.is_some()
             || offers::running(self.head, &self.proposal.hash).is_some();
@@ -143,6 +164,9 @@ impl Choice<'_> {
             .health
             .releases
             .get(&template.workload);
+        if self.guests().restart(&template.workload).is_some() {
+            return pod.health.role == Role::New;
+        }
         let starts_on = release.and_then(|release| release.current.starts_on.as_ref());
         let since = report.switched_at().unwrap_or_default();
         let exposure = Exposure { pod, since };
@@ -153,23 +177,57 @@ impl Choice<'_> {
             && (has_started_on_it || !exposure.works())
     }
 
-    /// The canary pods with the new pods of a release, and without those that they replace.
-    /// Returns `None` if that changes nothing.
+    /// Whether a pod leaves the first step, because a pod of its restart has started on the
+    /// candidate. A pod in trouble stays, since it may be about to give the verdict.
+    fn hands_over(self, pod: &Pod, active: &ActiveRollout) -> bool {
+        let (inputs, workload) = (self.inputs, &pod.health.workload);
+        let has_successor = || {
+            inputs.following().any(|(other, report)| {
+                other.health.role == Role::New
+                    && other.health.workload == *workload
+                    && report.has_files_of(self.proposal.revision)
+            })
+        };
+        let is_victim = Victims::of(inputs).is_some_and(|victims| victims.damage(pod).is_some());
+        active.mode.step() == Some(0)
+            && self.guests().restart(workload).is_some()
+            && offers::running(self.head, &self.proposal.hash).is_none()
+            && !is_unhealthy(pod)
+            && !is_victim
+            && has_successor()
+    }
+
+    /// The canary pods with the pods that were deployed with the candidate, and without those that
+    /// they replace. Returns `None` if that changes nothing.
     pub fn with_release(self, active: &ActiveRollout) -> Option<RolloutMode> {
+        let guests = self.guests().all();
         let is_chosen =
             |pod: &Pod, report: &ReplicaReport| active.selects(&pod.uid, report.created_at);
         let belongs = |pod: &Pod, report: &ReplicaReport| {
+            let stays = || pod.health.role.tries() && !self.hands_over(pod, active);
             self.joins_by_release(pod, report)
-                || is_chosen(pod, report) && pod.health.role != Role::Replaced
+                || guests.contains(&pod_id(&pod.uid))
+                || is_chosen(pod, report) && stays()
         };
         let pods = || self.inputs.following();
-        pods().find(|(pod, report)| belongs(pod, report) != is_chosen(pod, report))?;
+        let lacks_guest = match &active.mode {
+            RolloutMode::CanaryPods { pods, .. } => !guests.is_subset(pods),
+            _ => !guests.is_empty(),
+        };
+        if !lacks_guest
+            && pods().all(|(pod, report)| belongs(pod, report) == is_chosen(pod, report))
+        {
+            return None;
+        }
         let members = pods().filter(|(pod, report)| belongs(pod, report));
+        let members = members.map(|(pod, _)| pod_id(&pod.uid));
         let mode = RolloutMode::CanaryPods {
             step: active.mode.step()?,
-            pods: members
+            pods: guests
+                .iter()
+                .cloned()
+                .chain(members)
                 .take(MAX_LISTED)
-                .map(|(pod, _)| pod_id(&pod.uid))
                 .collect(),
         };
         (mode != active.mode).then_some(mode)
@@ -240,7 +298,7 @@ fn may_try(pod: &Pod, inputs: &RolloutInputs) -> bool {
     let can_judge = |other: &Pod| other.ready && other.health.role == Role::Ordinary;
     match pod.health.role {
         Role::Ordinary | Role::New => true,
-        Role::Replaced => false,
+        Role::Replaced | Role::Aside => false,
         Role::Unsuited => !pod.ready && !inputs.pods.iter().any(can_judge),
     }
 }

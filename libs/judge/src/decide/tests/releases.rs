@@ -1,6 +1,9 @@
 //! Deploys that change the pod spec and the content together. The tests play the pods, and the
 //! operator decides until it has nothing left to do.
 
+mod aborts;
+mod jobs;
+mod starts;
 mod web;
 
 use quorate_crds::{
@@ -15,7 +18,7 @@ use crate::{
     observed::GateError,
     observed::{
         Refuser, Reload,
-        health::{Exit, ExitCause, FirstReady, Incident, PodHealth, PodTemplate},
+        health::{Exit, ExitCause, FirstReady, Incident, PodHealth, PodTemplate, StartTraits},
     },
 };
 
@@ -94,28 +97,6 @@ fn a_new_pod_that_lacked_its_content_still_judges_it() {
         .after(1);
     assert!(!web.is_rolled_back());
     assert!(web.crash("b1").is_rolled_back());
-}
-
-#[test]
-fn a_restart_and_a_first_installation_are_no_releases() {
-    let mut restarted = Web::new(&one_step());
-    restarted.write("new").inputs.starting = vec![PodTemplate {
-        hash: "restarted".into(),
-        ..restarted.template("a3")
-    }];
-    assert!(restarted.after(0).release().current.has("restarted"));
-    assert!(!restarted.starts_on("new"));
-
-    let mut first = Web::new(&one_step());
-    first
-        .delete("a1")
-        .delete("a2")
-        .head
-        .rollout_state
-        .health
-        .releases
-        .clear();
-    assert!(!first.write("new").create("b1").starts_on("new"));
 }
 
 #[test]

@@ -132,8 +132,8 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
         next.pods.retain(|id, _| living.contains(id));
     }
     for (pod, report) in inputs.reporting() {
-        let follows_its_spec =
-            pod.health.role != Role::Ordinary || head.rollout_state.holds(&pod.uid);
+        let follows_its_spec = !matches!(pod.health.role, Role::Ordinary | Role::Aside)
+            || head.rollout_state.holds(&pod.uid);
         if follows_its_spec || next.pods.is_empty() && pod.ready {
             continue;
         }

@@ -189,7 +189,21 @@ impl<'a> Case<'a> {
                 .filter(|_| is_restarting && finding.cannot_start())
         };
         gate.and_then(|gate| self.verdict_of_observation(gate, &finding))
+            .or_else(|| gate.and(self.verdict_after_abort()))
             .or_else(of_restart)
+    }
+
+    /// The verdict of the older pods of an aborted release, which cannot use the files that came
+    /// with it.
+    fn verdict_after_abort(&self) -> Option<Verdict> {
+        let mut releases = self.head.rollout_state.health.releases.iter();
+        let (workload, _) = releases.find(|(_, of)| of.fails_after_abort(self.head.revision))?;
+        Some(Verdict {
+            cause: RollbackCause::Crashed,
+            reason: format!(
+                "the release of {workload} was aborted, and one of its older pods has failed with it"
+            ),
+        })
     }
 
     fn verdict_of_observation(&self, gate: &Gate, finding: &Finding<'_>) -> Option<Verdict> {

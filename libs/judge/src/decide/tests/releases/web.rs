@@ -11,6 +11,8 @@ pub struct Web {
     pub contents: BTreeMap<i64, Bundle>,
     pub desired: Desired,
     pub inputs: RolloutInputs,
+    /// How the pods start that are created from now on.
+    pub traits: StartTraits,
 }
 
 impl Web {
@@ -24,6 +26,11 @@ impl Web {
             contents: BTreeMap::new(),
             desired: desired(bundle("old")),
             inputs: inputs(),
+            traits: StartTraits {
+                can_wait: true,
+                is_told: true,
+                has_node: true,
+            },
         };
         web.desired.secrets = Some("first".into());
         web.archive();
@@ -49,11 +56,22 @@ impl Web {
         self.contents.insert(head.revision, head.bundle.clone());
     }
 
+    /// The inputs with what the head says of the pods.
+    pub fn interpreted(&self) -> RolloutInputs {
+        let mut inputs = self.inputs.clone();
+        releases::roles::assign(&mut inputs, &rollout_of(&self.spec), &self.head);
+        inputs.victims = self.head.rollout_state.health.victims.clone();
+        inputs
+    }
+
+    pub fn warnings(&self) -> Vec<String> {
+        let config = json!({"metadata": {"namespace": "shop", "name": "web"}, "spec": self.spec});
+        crate::status::start_warnings(&from_value(config).unwrap(), &self.head)
+    }
+
     /// Carries out the next action. Returns whether there was one.
     pub fn act(&mut self) -> bool {
-        let mut inputs = self.inputs.clone();
-        releases::roles::assign(&mut inputs.pods, &self.head);
-        inputs.victims = self.head.rollout_state.health.victims.clone();
+        let inputs = self.interpreted();
         let decision = decide(&DecisionInput {
             is_archiving: false,
             spec: &self.spec,
@@ -125,15 +143,22 @@ impl Web {
             secrets: self.desired.secrets.clone(),
             ..desired(bundle(content))
         };
+        self.inputs.changed_at = Some(self.inputs.now);
         self.after(0)
     }
 
-    /// The first letter of a pod's name is its pod spec.
+    /// The first letter of a pod's name is its pod spec. The letters before its number are its
+    /// template, so that `ar1` belongs to a restart of `a1`.
     pub fn template(&self, name: &str) -> PodTemplate {
         PodTemplate {
+            pod: name.into(),
+            name: name.into(),
+            kind: Some("deployment"),
             workload: "web".into(),
-            hash: format!("hash-{}", &name[..1]),
+            hash: format!("hash-{}", name.trim_end_matches(char::is_numeric)),
             spec: name[..1].into(),
+            images: vec![name[..1].into()],
+            start: self.traits,
             created_at: self.now(),
             ends_at: None,
         }
@@ -141,7 +166,8 @@ impl Web {
 
     /// A pod is created, and has no files yet.
     pub fn create(&mut self, name: &str) -> &mut Self {
-        self.inputs.starting = vec![self.template(name)];
+        let template = self.template(name);
+        self.inputs.starting.push(template);
         self.after(0)
     }
 
@@ -159,7 +185,7 @@ impl Web {
         };
         health.probes.recovery = 1;
         (health.start.running_since, health.start.oldest_run) = (Some(now), Some(now));
-        self.inputs.starting.clear();
+        self.inputs.starting.retain(|pod| pod.pod != name);
         self.inputs.pods.push(Pod {
             uid: name.into(),
             name: name.into(),
@@ -286,6 +312,7 @@ impl Web {
 
     pub fn delete(&mut self, name: &str) -> &mut Self {
         self.inputs.pods.retain(|pod| pod.name != name);
+        self.inputs.starting.retain(|pod| pod.pod != name);
         self.inputs.replicas.remove(name);
         self
     }

@@ -64,8 +64,8 @@ pub(super) fn read(
         Reason::RolloutProgressing if facts.snapshot.is_active() => {
             // The first pod of a release has no files yet when its step begins.
             let state = &head.rollout_state;
-            let expects_pods = (state.rollout.iter())
-                .any(|active| state.comes_with_release(&active.proposal.hash));
+            let expects_pods =
+                (state.rollout.iter()).any(|active| state.comes_with_deploy(&active.proposal.hash));
             let lacks_pods = !facts.is_baking()
                 && !expects_pods
                 && facts

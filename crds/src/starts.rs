@@ -1,0 +1,153 @@
+//! What a head records of the pods that start while a change is on trial: those of a restart, and
+//! those of Jobs.
+//!
+//! A program may read a setting only at its start, so a pod that was deployed with a change must
+//! have that change as its first files. Sidecars read these records before they write any files.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::ContentRef;
+
+/// The label in which a Job's controller gives a pod the uid of its Job.
+pub const JOB_LABEL: &str = "batch.kubernetes.io/controller-uid";
+
+/// How long the further pods of a restart wait for their files at most, in seconds.
+pub const RESTART_WAIT_SECONDS: u64 = 120;
+
+/// The newest pod template of a workload.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Deploy {
+    /// Its hash.
+    pub template: String,
+    /// When its first pod was created.
+    pub since: Timestamp,
+    /// The trial of the change that came with it, if its pod spec is unchanged.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restart: Option<RestartTrial>,
+    /// Its pods that have started on older files while a change was pending.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub older_starts: Option<OlderStarts>,
+}
+
+/// The trial of a change that came with a restart.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RestartTrial {
+    /// The hash of the change.
+    pub hash: String,
+    /// The pod that starts on the change before the first step has passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_pod: Option<FirstPod>,
+    /// What the other pods of the template start on.
+    pub further_pods: FurtherPods,
+    /// When the first pod was first chosen. The wait of the others is counted from then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub began: Option<Timestamp>,
+    /// How many pods the workload had at that time.
+    #[serde(default)]
+    pub size: usize,
+    /// Whether the change was rolled back or reverted, so that no more pods start on it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_ended: bool,
+}
+
+/// The first pod of a restart.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FirstPod {
+    /// Its [`pod_id`](crate::pod_id).
+    pub id: String,
+    /// When it was chosen.
+    pub chosen_at: Timestamp,
+}
+
+/// What the pods of a restart do that are not its first pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FurtherPods {
+    /// They wait for their files.
+    Wait,
+    /// They start on the change.
+    StartOnChange,
+    /// They start on the published files.
+    #[serde(other)]
+    StartOnPublished,
+}
+
+impl RestartTrial {
+    /// Whether the pod with this [`pod_id`](crate::pod_id) is the first pod.
+    #[must_use]
+    pub fn is_first(&self, id: &str) -> bool {
+        self.first_pod.as_ref().is_some_and(|first| first.id == id)
+    }
+
+    /// Whether the pod with this [`pod_id`](crate::pod_id) may start on the change.
+    #[must_use]
+    pub fn admits(&self, id: &str) -> bool {
+        self.further_pods == FurtherPods::StartOnChange || self.is_first(id)
+    }
+}
+
+/// Pods of a new template that have started on older files while a change was pending.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct OlderStarts {
+    /// The hash of the files that they have started on.
+    pub files: String,
+    /// The hash of the change, and the Unix second from which it was pending.
+    pub change: (String, i64),
+    /// The kind of their workload as kubectl names it, if `kubectl rollout` can restart it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
+    /// The Unix second of the start of the first few pods, by their [`pod_id`](crate::pod_id).
+    pub pods: BTreeMap<String, i64>,
+}
+
+/// The Jobs that have started while a change was pending, by their uids.
+pub type JobStarts = BTreeMap<String, JobStart>;
+
+/// A Job that has started while a change was pending.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct JobStart {
+    /// Its name.
+    pub name: String,
+    /// The digest of its pod spec.
+    pub spec: String,
+    /// When it was recorded.
+    pub since: Timestamp,
+    /// The hash of the change.
+    pub change: String,
+    /// The hash of the files that were published at that time.
+    pub published: String,
+    /// Whether its pods get the change.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub gets_change: bool,
+    /// The candidate that has the change, once pods may read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub candidate: Option<ContentRef>,
+    /// What its pods have done.
+    pub run: JobRun,
+    /// Whether one of its pods has succeeded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_succeeded: bool,
+}
+
+/// What the pods of a Job have done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobRun {
+    /// None is known to have started.
+    Awaited,
+    /// One has started on the change.
+    OnChange,
+    /// One has failed with the change, and none has succeeded.
+    FailedWithChange,
+    /// One has started on older files.
+    OnOlderFiles,
+    /// One had started on older files, and another Job with its pod spec has got the change since.
+    #[serde(other)]
+    Repeated,
+}

@@ -1,0 +1,97 @@
+//! Finds the pods that get a candidate because of what was deployed with it, and not by the choice
+//! of a step. A step lists them among its canary pods before they have any files, so that sidecars
+//! of earlier versions start on the candidate too.
+
+use std::collections::BTreeSet;
+
+use quorate_crds::{ContentRef, RESTART_WAIT_SECONDS, Release, RestartTrial, head::Head, pod_id};
+
+use crate::{
+    decide::facts::RolloutInputs,
+    observed::{jobs::JobState, protections::Guard},
+};
+
+/// The guests of one candidate.
+#[derive(Clone, Copy)]
+pub(super) struct Guests<'a> {
+    pub head: &'a Head,
+    pub proposal: &'a ContentRef,
+    pub inputs: &'a RolloutInputs,
+}
+
+impl<'a> Guests<'a> {
+    fn releases(self) -> impl Iterator<Item = (&'a String, &'a Release)> {
+        self.head.rollout_state.health.releases.iter()
+    }
+
+    /// The restart of a workload, if the candidate came with it.
+    pub fn restart(self, workload: &str) -> Option<&'a RestartTrial> {
+        let release = self.head.rollout_state.health.releases.get(workload)?;
+        release.restart_with(&self.proposal.hash)
+    }
+
+    /// The ids of all guests.
+    pub fn all(self) -> BTreeSet<String> {
+        let mut ids = self.of_restarts();
+        ids.extend(self.newcomers().chain(self.of_jobs()));
+        ids
+    }
+
+    /// The ids of those guests that do not judge the candidate.
+    pub fn bystanders(self) -> BTreeSet<String> {
+        let of_jobs = self.of_jobs().filter(|_| self.inputs.has_serving_pods());
+        self.newcomers().chain(of_jobs).collect()
+    }
+
+    fn newcomers(self) -> impl Iterator<Item = String> {
+        (self.releases()).filter_map(|(_, release)| release.newcomer.clone())
+    }
+
+    fn of_jobs(self) -> impl Iterator<Item = String> {
+        let jobs = &self.head.rollout_state.health.jobs;
+        let pods = self.inputs.jobs.iter().filter(move |pod| {
+            let has_ended = matches!(pod.state, JobState::Failed | JobState::Succeeded);
+            let job = jobs.get(&pod.job).filter(|job| job.gets_change);
+            !has_ended && job.is_some_and(|job| job.change == self.proposal.hash)
+        });
+        pods.map(|pod| pod_id(&pod.uid))
+    }
+
+    /// The pods of restarts that are about to start on the candidate.
+    fn of_restarts(self) -> BTreeSet<String> {
+        let inputs = self.inputs;
+        let is_deployed = |workload: &String, hash: &String| {
+            let release = self.head.rollout_state.health.releases.get(workload);
+            let deploy = release.and_then(|release| release.deploy.as_ref());
+            deploy.is_some_and(|deploy| deploy.template == *hash)
+        };
+        let starting = inputs.starting.iter().filter_map(|pod| {
+            let (trial, id) = (self.restart(&pod.workload)?, pod_id(&pod.pod));
+            (is_deployed(&pod.workload, &pod.hash) && trial.admits(&id)).then_some(id)
+        });
+        let first_pods = (self.releases()).filter_map(|(workload, _)| {
+            Some(self.restart(workload)?.first_pod.as_ref()?.id.clone())
+        });
+        starting.chain(first_pods).collect()
+    }
+
+    /// Whether a pod of a restart is about to start on the candidate, so that the first step needs
+    /// no other pod. A pod that does not come in time must not keep the change from the others.
+    pub fn is_first_pod_coming(self, step_began: jiff::Timestamp) -> bool {
+        let inputs = self.inputs;
+        let reporting = inputs.reporting().map(|(pod, _)| pod_id(&pod.uid));
+        let reporting: BTreeSet<_> = reporting.collect();
+        inputs.seconds_since(step_began) < RESTART_WAIT_SECONDS
+            && !self.of_restarts().is_subset(&reporting)
+    }
+
+    /// A protected Deployment that still judges the release with which the candidate came.
+    pub fn undecided_guard(self) -> Option<&'a String> {
+        let mut releases = self.releases();
+        let (workload, _) = releases.find(|(workload, release)| {
+            self.inputs.guards.get(*workload) == Some(&Guard::Judging)
+                && release.tries(&self.proposal.hash)
+        })?;
+        Some(workload)
+    }
+}
