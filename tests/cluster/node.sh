@@ -9,6 +9,13 @@
 #   node.sh connect PID    joins the network of that process with this one's, and prints a number N:
 #                          this side has 198.18.N.1, the node 198.18.N.2, and its pods 198.19.N.0/24
 #                          (RFC 2544: addresses for tests, which nobody has)
+#   node.sh link PID N PID N   joins two such networks directly, by links named toN
+#
+# These run inside a node's environment:
+#
+#   node.sh cut LINK…      drops all packets of these links
+#   node.sh reconnect      ends each cut
+#   node.sh halt           ends all processes, and forgets what a node keeps in its memory
 set -euo pipefail
 
 plugins() {
@@ -105,6 +112,49 @@ connect() { # PID
     fi
   done
   no "no link can be made: is the kernel's veth there?"
+}
+
+route() { # PID N OTHER_N
+  local node="nsenter --net --target $1 ip"
+  $node address add "198.18.$2.2/32" dev "to$3"
+  $node link set "to$3" up
+  $node route add "198.18.$3.2/32" dev "to$3"
+  $node route add "198.19.$3.0/24" via "198.18.$3.2" dev "to$3" onlink
+}
+
+link() { # PID N PID N
+  ip link add "to$4" netns "$1" type veth peer name "to$2" netns "$3"
+  route "$1" "$2" "$4"
+  route "$3" "$4" "$2"
+}
+
+only_inside() {
+  [ "$(cat /proc/1/comm)" = catatonit ] && [ -d /run/sys ] || no "this is not the environment of a node"
+}
+
+cut() { # LINK…
+  only_inside
+  for link; do
+    iptables -t mangle -I INPUT -i "$link" -j DROP
+    iptables -t mangle -I OUTPUT -o "$link" -j DROP
+    iptables -t mangle -I FORWARD -i "$link" -j DROP
+    iptables -t mangle -I FORWARD -o "$link" -j DROP
+  done
+}
+
+reconnect() {
+  only_inside
+  for chain in INPUT OUTPUT FORWARD; do iptables -t mangle -F $chain; done
+}
+
+halt() {
+  only_inside
+  # This reaches all processes of the namespace but the first one and this shell.
+  kill -KILL -1
+  for mounted in $(findmnt -rno TARGET | grep -E '^/(run/(containerd|netns)|var/lib/kubelet)/' | sort -r); do
+    umount --lazy "$mounted"
+  done
+  rm -rf --one-file-system /run/containerd /run/ipam /run/netns/*
 }
 
 "$@"

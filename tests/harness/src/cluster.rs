@@ -33,6 +33,7 @@ use crate::{
     ports,
     process::{Process, is_detached, print_logs},
     programs::http_get,
+    spare_nodes::{self, SpareNode},
     tools,
     wait::{DEADLINE, wait_for},
 };
@@ -53,6 +54,8 @@ pub struct Options {
     /// Whether to run a node with real pods, together with a scheduler and a controller manager.
     /// Some machines cannot run one: see [`node::available`].
     pub node: bool,
+    /// The number of further nodes beside that one.
+    pub spare_nodes: usize,
 }
 
 impl Default for Options {
@@ -64,6 +67,7 @@ impl Default for Options {
             controller_manager: false,
             fsync: false,
             node: false,
+            spare_nodes: 0,
         }
     }
 }
@@ -72,6 +76,8 @@ impl Default for Options {
 pub struct Cluster {
     /// The node, if requested.
     pub node: Option<Node>,
+    /// The further nodes.
+    pub spare_nodes: Vec<SpareNode>,
     /// The members of etcd.
     pub etcd: Vec<Process>,
     /// The API servers.
@@ -159,9 +165,14 @@ impl Cluster {
         } else {
             None
         };
-        issue_certificates(folder.path(), machine.as_deref())?;
+        let spares = match &machine {
+            Some(first) => spare_nodes::machines(first, options.spare_nodes, folder.path()).await?,
+            None => Vec::new(),
+        };
+        issue_certificates(folder.path(), machine.as_deref(), &spares)?;
         let mut cluster = Self {
             node: None,
+            spare_nodes: Vec::new(),
             etcd: Vec::new(),
             api_servers: Vec::new(),
             controller_manager: None,
@@ -187,16 +198,27 @@ impl Cluster {
         if options.controller_manager || options.node {
             cluster.start_controller_manager(&[]).await?;
         }
-        if let Some(machine) = &cluster.machine {
-            let (machine, client, programs) = (
-                Arc::clone(machine),
-                cluster.client().await?,
-                self::binaries("node")?,
-            );
-            cluster.scheduler = Some(cluster.start_scheduler(&programs)?);
-            cluster.node = Some(Node::start(machine, cluster.folder(), &programs, client).await?);
+        if let Some(machine) = cluster.machine.clone() {
+            cluster.start_nodes(machine, spares).await?;
         }
         Ok(cluster)
+    }
+
+    async fn start_nodes(&mut self, first: Arc<Machine>, spares: Vec<Arc<Machine>>) -> Result<()> {
+        let (client, programs) = (self.client().await?, binaries("node")?);
+        self.scheduler = Some(self.start_scheduler(&programs)?);
+        self.node = Some(Node::start(first, self.folder(), &programs, client.clone()).await?);
+        for spare in spares.into_iter().enumerate() {
+            let started = SpareNode::start(spare, self.folder(), &programs, client.clone()).await?;
+            self.spare_nodes.push(started);
+        }
+        Ok(())
+    }
+
+    /// Returns all nodes, the first one first.
+    pub fn nodes(&self) -> impl Iterator<Item = &Node> {
+        let spares = self.spare_nodes.iter().map(|spare| &spare.node);
+        self.node.iter().chain(spares)
     }
 
     /// Returns the folder with logs, keys and data.
@@ -680,7 +702,7 @@ impl Cluster {
     /// Prints the end of each log of Quorate's programs and containers, when a test fails.
     pub fn print_logs(&self) {
         print_logs(self.folder());
-        let pods = self.node.iter().flat_map(Node::log_folders);
+        let pods = self.nodes().flat_map(Node::log_folders);
         pods.for_each(|pod| print_logs(&pod));
     }
 
@@ -774,11 +796,17 @@ async fn machine(cluster: &Path) -> Result<Machine> {
         .context("the node's environment did not start")
 }
 
-fn issue_certificates(folder: &Path, machine: Option<&Machine>) -> Result<()> {
-    let addresses = machine.map_or_else(Vec::new, |machine| {
+fn issue_certificates(
+    folder: &Path,
+    machine: Option<&Machine>,
+    spares: &[Arc<Machine>],
+) -> Result<()> {
+    let mut addresses = machine.map_or_else(Vec::new, |machine| {
         vec![machine.host_address(), machine.address()]
     });
+    addresses.extend(spares.iter().map(|spare| spare.address()));
     let authority = Authority::new(folder, &addresses)?;
+    spare_nodes::issue_certificates(&authority, spares.len())?;
     authority.issue("apiserver", "kube-apiserver", None)?;
     authority.issue("admin", "admin", Some("system:masters"))?;
     for (file, user, group) in COMPONENTS {

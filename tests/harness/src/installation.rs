@@ -83,10 +83,12 @@ pub async fn cluster() -> Result<Cluster> {
 pub async fn on(options: Options) -> Result<Cluster> {
     let images = images::ours(images::own_profile())?;
     let cluster = Cluster::with(options).await?;
-    let node = cluster.node.as_ref().context("no node")?;
-    images
-        .iter()
-        .try_for_each(|image| node.import(&image.path))?;
+    cluster.node.as_ref().context("no node")?;
+    for node in cluster.nodes() {
+        images
+            .iter()
+            .try_for_each(|image| node.import(&image.path))?;
+    }
     let installed = helm(&cluster, &["install", "--create-namespace", "--wait"]);
     installed.inspect_err(|_| cluster.print_logs())?;
     Helm::new(Some(&cluster.kubeconfig(0)))?.run(&["test", "quorate", "-n", SYSTEM])?;

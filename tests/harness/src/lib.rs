@@ -25,6 +25,7 @@ pub mod programs;
 pub mod seed;
 pub mod shared;
 pub mod soak;
+pub mod spare_nodes;
 pub mod test_env;
 pub mod tools;
 pub mod version_recorder;

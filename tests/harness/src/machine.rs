@@ -76,6 +76,15 @@ impl Machine {
         Ok(machine)
     }
 
+    /// Adds a direct link to another environment, for the traffic between their nodes and pods.
+    ///
+    /// # Errors
+    /// When the link cannot be made.
+    pub fn link_to(&self, other: &Self) -> Result<()> {
+        let ends = [self, other].map(|end| [end.first.to_string(), end.number.clone()]);
+        output(Command::new(script()).arg("link").args(ends.concat())).map(drop)
+    }
+
     /// Returns the address of this machine in the shared network.
     #[must_use]
     pub fn host_address(&self) -> String {

@@ -37,8 +37,16 @@ const KUBELET: &str = "/var/lib/kubelet";
 const REGISTRY_PORT: u16 = 5000;
 const PROXY_HEALTH: u16 = 10256;
 
+/// How a node registers.
+pub(crate) struct Identity {
+    pub name: String,
+    /// The key of a taint that keeps pods away.
+    pub taint: Option<&'static str>,
+}
+
 /// The node's programs. They end when dropped, and with this process, even if that is killed.
 pub struct Node {
+    identity: Identity,
     machine: Arc<Machine>,
     /// The cluster's folder, with logs, keys and configurations.
     folder: PathBuf,
@@ -97,8 +105,23 @@ impl Node {
         binaries: &Path,
         client: Client,
     ) -> Result<Self> {
+        let identity = Identity {
+            name: NAME.to_owned(),
+            taint: None,
+        };
+        Self::start_as(identity, machine, folder, binaries, client).await
+    }
+
+    pub(crate) async fn start_as(
+        identity: Identity,
+        machine: Arc<Machine>,
+        folder: &Path,
+        binaries: &Path,
+        client: Client,
+    ) -> Result<Self> {
         let (folder, binaries) = (folder.to_owned(), binaries.to_owned());
         let mut node = Self {
+            identity,
             machine,
             folder,
             binaries,
@@ -107,15 +130,25 @@ impl Node {
             proxy: None,
         };
         node.write_configurations()?;
-        node.start_containerd().await?;
-        for archive in node.test_images()? {
-            node.import(&archive)?;
-        }
-        node.start_kubelet()?;
-        let arguments = [format!("--config={}", node.file("proxy.yaml"))];
-        node.proxy = Some(node.launch("kube-proxy", &arguments)?);
-        node.ready(client).await?;
+        node.start_programs(client).await?;
         Ok(node)
+    }
+
+    pub(crate) async fn start_programs(&mut self, client: Client) -> Result<()> {
+        self.start_containerd().await?;
+        for archive in self.test_images()? {
+            self.import(&archive)?;
+        }
+        self.start_kubelet()?;
+        let arguments = [format!("--config={}", self.file("proxy.yaml"))];
+        self.proxy = Some(self.launch("kube-proxy", &arguments)?);
+        self.ready(client).await
+    }
+
+    /// Returns the node's name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.identity.name
     }
 
     /// Returns the environment that the node runs in.
@@ -255,13 +288,16 @@ impl Node {
     /// # Errors
     /// When it cannot be started.
     pub fn start_kubelet(&mut self) -> Result<()> {
-        let arguments = [
+        let mut arguments = vec![
             format!("--config={}", self.file("kubelet.yaml")),
             format!("--kubeconfig={}", self.file("kubelet.kubeconfig")),
             format!("--root-dir={KUBELET}"),
-            format!("--hostname-override={NAME}"),
+            format!("--hostname-override={}", self.name()),
             format!("--node-ip={}", self.machine.address()),
         ];
+        if let Some(taint) = self.identity.taint {
+            arguments.push(format!("--register-with-taints={taint}=true:NoSchedule"));
+        }
         self.kubelet = Some(self.launch("kubelet", &arguments)?);
         Ok(())
     }
@@ -285,10 +321,11 @@ impl Node {
 
     async fn ready(&self, client: Client) -> Result<()> {
         let nodes: Api<NodeObject> = Api::all(client);
-        let ready = tokio::time::timeout(DEADLINE, await_condition(nodes, NAME, is_ready())).await;
+        let name = self.name();
+        let ready = tokio::time::timeout(DEADLINE, await_condition(nodes, name, is_ready())).await;
         ready.with_context(|| {
             format!(
-                "node {NAME} is not ready: {}",
+                "node {name} is not ready: {}",
                 output_of(self.kubelet.as_ref())
             )
         })??;
@@ -399,7 +436,7 @@ state = "/run/containerd"
         let proxy = json!({
             "apiVersion": "kubeproxy.config.k8s.io/v1alpha1", "kind": "KubeProxyConfiguration",
             "clientConnection": {"kubeconfig": self.file("proxy.kubeconfig")},
-            "hostnameOverride": NAME, "clusterCIDR": machine.pod_network(),
+            "hostnameOverride": self.name(), "clusterCIDR": machine.pod_network(),
             "healthzBindAddress": format!("{}:{PROXY_HEALTH}", machine.address()),
             // Keeps the connection-tracking settings of this machine.
             "conntrack": {"maxPerCore": 0, "min": 0},
