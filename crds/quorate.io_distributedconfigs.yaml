@@ -2846,7 +2846,9 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               warnings:
-                description: What is valid in the layers, but probably not meant.
+                description: |-
+                  What is valid, but probably not meant; which pods or Jobs have started on other files than
+                  they were deployed with; and which nodes do not answer.
                 items:
                   maxLength: 32768
                   type: string

@@ -108,6 +108,22 @@ pub struct HealthState {
     /// The digests of the images of Jobs that have started at other times, newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub job_images: Vec<String>,
+    /// When the canary rollout last chose pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub chosen_at: Option<Timestamp>,
+    /// Its canary pods that have fallen silent, or whose nodes were lost.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lost_canaries: Option<LostCanaries>,
+}
+
+/// The canary pods that a rollout has given up on, by their [`pod_id`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LostCanaries {
+    /// Those pods.
+    pub pods: BTreeSet<String>,
+    /// The pods that it has chosen in their place.
+    pub successors: BTreeSet<String>,
 }
 
 /// A canary step in which a candidate has cured failing pods.

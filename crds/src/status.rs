@@ -103,8 +103,8 @@ pub struct DistributedConfigStatus {
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub certificates: Vec<CertificateStatus>,
 
-    /// What is valid, but probably not meant, and which pods or Jobs have started on other files
-    /// than they were deployed with.
+    /// What is valid, but probably not meant; which pods or Jobs have started on other files than
+    /// they were deployed with; and which nodes do not answer.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub warnings: Vec<String>,

@@ -2,28 +2,31 @@
 
 use std::sync::Arc;
 
-use quorate_crds::DistributedConfig;
+use quorate_crds::{DistributedConfig, head::Head};
 
 use super::gates::subject;
 use crate::{
     Key, Operator,
-    decide::{facts::rollout_of, pods::Exposure, verdict::implied_gates::with_implied},
-    observe::pods,
-    store::{HeadSnapshot, counters::CounterLook},
+    decide::{
+        facts::{RolloutInputs, rollout_of},
+        pods::Exposure,
+        verdict::implied_gates::with_implied,
+    },
+    store::counters::CounterLook,
 };
 
 /// Returns a warning if a pod's metrics have no counter of requests, and looks again if that is due.
 pub(super) fn warning(
     operator: &Arc<Operator>,
     config: &DistributedConfig,
-    snapshot: &HeadSnapshot,
+    head: &Head,
+    inputs: &RolloutInputs,
 ) -> Option<String> {
     let (store, key, rollout) = (&operator.store, Key::of(config), rollout_of(&config.spec));
     if config.spec.workload.is_some() || rollout.gates.is_empty() {
         return None;
     }
-    let inputs = pods::rollout_inputs(store, config, snapshot);
-    let gates = with_implied(&rollout.gates, &inputs);
+    let gates = with_implied(&rollout.gates, inputs);
     let (gate, rules) = (gates.iter()).find_map(|gate| Some((gate, gate.metrics.as_ref()?)))?;
     let pod = inputs.pods.iter().find(|pod| {
         let declares = (pod.health.endpoints.as_ref()).is_some_and(|of| of.metrics.is_some());
@@ -35,7 +38,7 @@ pub(super) fn warning(
         generation: config.metadata.generation,
         spec: template.map(|template| template.spec.clone()),
     };
-    if let Some(pod) = pod.filter(|_| !snapshot.is_active())
+    if let Some(pod) = pod.filter(|_| head.rollout_state.rollout.is_none())
         && store.begin_counter_look(&key, look)
     {
         let (operator, key, pod) = (Arc::clone(operator), key.clone(), subject(pod));

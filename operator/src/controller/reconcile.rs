@@ -136,14 +136,10 @@ async fn take_steps(
         run.findings.warnings.extend(limits);
     }
     (run.findings.warnings).extend(status::live_outputs(&operator.store.delivery(config)));
-    if let Some(head) = run.snapshot.head() {
-        (run.findings.warnings).extend(status::start_warnings(config, head));
-    }
-    (run.findings.warnings).extend(counters::warning(operator, config, &run.snapshot));
     attempt.step("counting pods, and writing events and status");
     // Before the status, so that no moment falls between the two.
     let next_overdue_pod = starting_pods::next_change(&operator.store, config);
-    let next = finish(operator, config, &run, access.as_ref()).await?;
+    let next = finish(operator, config, &mut run, access.as_ref()).await?;
     attempt.step("checking the pods of the last rollback");
     let mend = victims::mend(operator, config, &run.snapshot);
     let next_mending = yielding(operator, &key, Box::pin(mend)).await;
@@ -162,7 +158,7 @@ async fn take_steps(
 async fn finish(
     operator: &Arc<Operator>,
     config: &Arc<DistributedConfig>,
-    run: &Run,
+    run: &mut Run,
     access: Option<&AccessStatus>,
 ) -> Result<Option<Duration>, RunError> {
     let (client, store, key) = (&operator.client, &operator.store, Key::of(&**config));
@@ -196,6 +192,13 @@ async fn finish(
         .await
         .map_err(RunError::Report)?;
     let inputs = pods::rollout_inputs(store, config, &run.snapshot);
+    if let Some(head) = run.snapshot.head() {
+        let warnings = &mut run.findings.warnings;
+        warnings.extend(status::start_warnings(config, head));
+        warnings.extend(status::node_warning(&inputs));
+        warnings.extend(counters::warning(operator, config, head, &inputs));
+    }
+    let run = &*run;
     let conditions = status::RunState {
         config,
         outcome: &run.outcome,

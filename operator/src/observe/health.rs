@@ -229,6 +229,12 @@ pub(super) fn read(
             });
         }
     }
+    if !is_job && status.is("ContainersReady") && health.lasting().is_none() {
+        let marked = status
+            .condition("Ready")
+            .filter(|ready| ready.status != "True");
+        health.lost_at = marked.and_then(|ready| second(ready.last_transition_time.as_ref()));
+    }
     mark_finished_runs(&mut health, status.is("Ready"));
     ends::add_eviction(&mut health, status);
     health.incidents.sort_by_key(|incident| incident.from);
@@ -314,6 +320,9 @@ fn add_runs(health: &mut PodHealth, container: &ContainerStatus, resize: Option<
             end.reason.as_deref(),
             Some("Unknown" | "ContainerStatusUnknown")
         );
+        if let Some(at) = second(end.finished_at.as_ref()).filter(|_| is_lost) {
+            health.absence = health.absence.max(Some((at - SHUTDOWN, at)));
+        }
         if let Some(at) = second(end.finished_at.as_ref()).filter(|_| !is_lost) {
             let started_at = second(end.started_at.as_ref()).unwrap_or(at);
             let exit = Exit {

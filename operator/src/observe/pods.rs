@@ -158,6 +158,7 @@ pub fn rollout_inputs(
         oldest_starting_pod,
         starting: store.starting_pods.templates(config),
         waiting_pods: 0,
+        away: Vec::new(),
         jobs: jobs::known(store, config),
         guards: guards::of(store, &key),
         compares_error_rates: config

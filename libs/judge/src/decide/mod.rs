@@ -64,12 +64,14 @@ pub use urgency::is_urgent;
 pub use verdict::good::good_revisions;
 
 /// Applies what the published Secret records to the pods as they were listed: their usual exits,
-/// their roles in a release, and their standbys. Decisions and the status both need the result.
+/// their roles in a release, their lost nodes and their standbys.
+/// Decisions and the status both need the result.
 pub fn interpret(inputs: &mut RolloutInputs, spec: &DistributedConfigSpec, head: Option<&Head>) {
     if let Some(head) = head {
         pods::usual_exits::excuse(inputs, &rollout_of(spec), head);
         releases::roles::assign(inputs, &rollout_of(spec), head);
     }
+    pods::absences::set_aside(inputs, head);
     let standbys = head.and_then(|head| head.rollout_state.health.standbys);
     pods::standbys::set_aside(inputs, standbys);
 }
@@ -646,6 +648,11 @@ fn decide_active_rollout(
         RolloutOutcome::Wait => Action::NoOp(NoOpReason::Progressing),
         _ if !inputs.relisted => Action::Relist,
         RolloutOutcome::Update(next) => update(next),
+        RolloutOutcome::Replace(next, lost) => {
+            let mut state = head.rollout_state.clone();
+            (state.rollout, state.health.lost_canaries) = (Some(next), Some(lost));
+            Action::UpdateRollout(Box::new(state))
+        }
         RolloutOutcome::Cure(cure) => {
             let mut state = head.rollout_state.clone();
             state.health.cure = Some(cure);

@@ -102,6 +102,7 @@ fn inputs() -> RolloutInputs {
         oldest_starting_pod: None,
         starting: Vec::new(),
         waiting_pods: 0,
+        away: Vec::new(),
         jobs: Vec::new(),
         guards: BTreeMap::new(),
         changed_at: None,

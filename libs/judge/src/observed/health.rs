@@ -14,6 +14,9 @@ const MAX_INCIDENTS: usize = 8;
 /// How far a node's clock is assumed to be behind, for what happened before the first list.
 pub const CLOCK_SKEW: i64 = 10;
 
+/// How long a node may have been away before Kubernetes marks its pods.
+const NODE_GRACE: i64 = 60;
+
 /// How long after a switch of files an incident may still stem from the files before.
 const AFTERMATH: i64 = 5;
 
@@ -47,6 +50,10 @@ pub struct PodHealth {
     pub lifetime: Lifetime,
     /// The name of its node, while the pod is not ready.
     pub node: Option<Box<str>>,
+    /// When Kubernetes marked it as not ready because its node does not answer.
+    pub lost_at: Option<i64>,
+    /// The last time in which its node was away: from about when, and until when.
+    pub absence: Option<(i64, i64)>,
     /// The address at which gates ask the pod.
     pub address: Option<IpAddr>,
     /// What the pod offers to gates.
@@ -115,6 +122,8 @@ pub struct PodTemplate {
     pub images: Vec<String>,
     /// What decides on its first files during a restart.
     pub start: StartTraits,
+    /// The name of its node.
+    pub node: Option<Box<str>>,
     /// When the pod was created, by the API server's clock.
     pub created_at: i64,
     /// For a pod that is being deleted, and gets a successor only when it is gone: the end of its
@@ -410,6 +419,13 @@ impl PodHealth {
             let since = before.start.uncreatable_since;
             self.start.uncreatable_since = since.or(self.start.uncreatable_since);
         }
+        let has_returned = before.lost_at.filter(|_| self.lost_at.is_none());
+        let absence = has_returned.map(|lost_at| (lost_at - NODE_GRACE, self.listed_at));
+        // A restart of the node shows in the pod's status too, but without the time before it.
+        let is_known = |(_, until): &(i64, i64)| {
+            (self.absence).is_none_or(|(_, back_at)| back_at <= until + NODE_GRACE)
+        };
+        self.absence = absence.or(before.absence.filter(is_known)).or(self.absence);
         self.unknown_until = before.unknown_until;
         self.recheck = before.recheck;
         self.changed_at = before.changed_at.min(self.listed_at);

@@ -11,6 +11,7 @@ mod gates;
 mod grounds;
 mod health;
 mod independence;
+mod nodes;
 mod notices;
 mod outputs;
 mod pods;
@@ -56,6 +57,7 @@ pub use findings::Findings;
 pub use gates::gate_status;
 pub use health::with_health;
 pub use independence::{Independence, ValueState};
+pub use nodes::node_warning;
 pub use notices::Notice;
 pub use outputs::{add_output_writers, live_outputs, with_rejected_outputs};
 pub use protection::{

@@ -39,6 +39,7 @@ pub(in crate::observe) fn read(metadata: &ObjectMeta, spec: &PodSpec) -> Option<
             is_told: false,
             has_node: spec.node_name.is_some(),
         },
+        node: spec.node_name.as_deref().map(Box::from),
         created_at: second(metadata.creation_timestamp.as_ref()).unwrap_or_default(),
         ends_at: second(metadata.deletion_timestamp.as_ref()).filter(|_| !has_replica_set),
     })

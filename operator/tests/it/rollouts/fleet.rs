@@ -334,6 +334,7 @@ impl Fleet {
             },
             starting: Vec::new(),
             waiting_pods: 0,
+            away: Vec::new(),
             jobs: Vec::new(),
             guards: BTreeMap::new(),
             changed_at: None,

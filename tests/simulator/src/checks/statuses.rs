@@ -19,7 +19,11 @@ use crate::{trace::Trace, world::World};
 const PATIENCE: Duration = Duration::from_secs(100);
 
 /// The commands that take no namespace.
-const CLUSTER_WIDE: [&str; 2] = ["kubectl quorate check", "kubectl describe node"];
+const CLUSTER_WIDE: [&str; 3] = [
+    "kubectl quorate check",
+    "kubectl describe node",
+    "kubectl delete node",
+];
 
 /// Follows the statuses that have no next step although a change is under way. The plugin shows
 /// "nothing; this goes on by itself" for those, so something must happen in time.

@@ -173,6 +173,8 @@ pub enum Preliminary {
 pub struct RolloutInputs {
     /// The living pods that match the selector. Without a selector: those that report.
     pub pods: Vec<Pod>,
+    /// The pods that take no part, since their nodes do not answer. They are in no other list.
+    pub away: Vec<Pod>,
     /// The pods that were evicted lately for their own limits. They are in no other list.
     pub evicted: Vec<EvictedPod>,
     /// The pods that may not read the config, whether selected or not. Only the status shows them.
@@ -356,9 +358,8 @@ impl RolloutInputs {
     /// Whether any pod with a sidecar is meant to run until it is deleted.
     #[must_use]
     pub fn has_serving_pods(&self) -> bool {
-        let mut reporting = self.reporting();
-        reporting.any(|(pod, _)| pod.health.lifetime == Lifetime::Service)
-            || !self.starting.is_empty()
+        let mut reporting = self.reporting().map(|(pod, _)| pod).chain(&self.away);
+        reporting.any(|pod| pod.health.lifetime == Lifetime::Service) || !self.starting.is_empty()
     }
 
     /// The templates of all pods that stay, including those that have no files yet.
@@ -366,6 +367,11 @@ impl RolloutInputs {
         let staying = self.pods.iter().filter(|pod| !pod.terminating);
         let listed = staying.filter_map(|pod| pod.health.template.as_deref());
         listed.chain(&self.starting)
+    }
+
+    /// The templates of the pods on lost nodes. Each may come back, also one that is being deleted.
+    pub fn templates_away(&self) -> impl Iterator<Item = &PodTemplate> {
+        (self.away.iter()).filter_map(|pod| pod.health.template.as_deref())
     }
 
     /// Whether the first pod of a release that began at this time may be yet to come.

@@ -61,6 +61,8 @@ impl Times {
     pub const WARM_UP: u64 = 20;
     /// How long a step waits for a canary pod that does not report.
     pub const REPORT_TIMEOUT: u64 = 60;
+    /// After how long such a pod gets a successor, if only a few are silent.
+    pub const SUCCESSION: u64 = 20;
     /// How long before its end the confirmation of a step is renewed. It covers a fail-over.
     pub const RENEWAL_MARGIN: i64 = 50;
     /// How long further changes may join a restart, unless the config says so.

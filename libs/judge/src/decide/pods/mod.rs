@@ -4,6 +4,7 @@
 //! only within a bounded window, and only if the pod can be compared with its own past or with
 //! other pods.
 
+pub mod absences;
 mod exposure;
 mod groups;
 pub mod old_side;

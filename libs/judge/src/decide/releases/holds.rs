@@ -8,8 +8,8 @@
 use std::collections::BTreeSet;
 
 use quorate_crds::{
-    DistributedConfigSpec, Fallback, FallbackStage, Fallbacks, Hold, Release, ReleaseStage,
-    ReplicaState, RolloutState, Strategy, UnchangedSecrets, head::Head, pod_id,
+    DistributedConfigSpec, Fallback, FallbackStage, Fallbacks, Hold, PodSpecFiles, Release,
+    ReleaseStage, ReplicaState, RolloutState, Strategy, UnchangedSecrets, head::Head, pod_id,
 };
 
 use super::Step;
@@ -19,7 +19,7 @@ use crate::{
         pods::{Baseline, Exposure},
         verdict::archive::archived_as,
     },
-    observed::{Log, ReplicaReport},
+    observed::{Log, Pod, ReplicaReport},
 };
 
 /// The most candidates that the pods of one pod spec keep.
@@ -49,6 +49,7 @@ pub fn record(
                     before,
                     head,
                     log,
+                    inputs,
                     is_forced: inputs.control.force_promote == Some(head.revision),
                 };
                 publication.apply_to(release);
@@ -84,11 +85,21 @@ struct Publication<'a> {
     before: &'a Head,
     head: &'a Head,
     log: &'a Log,
+    inputs: &'a RolloutInputs,
     /// Whether a person has given it to all pods.
     is_forced: bool,
 }
 
 impl Publication<'_> {
+    /// Whether a pod spec has pods, and none of them has ever been ready. It has no files to keep.
+    fn has_never_worked(&self, spec: &PodSpecFiles) -> bool {
+        let is_own = |pod: &&Pod| (pod.health.template.iter()).any(|of| spec.has(&of.hash));
+        let mut own = self.inputs.pods.iter().filter(is_own).peekable();
+        let is_young = |pod: &Pod| pod.health.created_at >= self.before.decided_at.as_second();
+        own.peek().is_some()
+            && own.all(|pod| is_young(pod) && !Exposure { pod, since: 0 }.has_worked())
+    }
+
     fn apply_to(&self, release: &mut Release) {
         let (before, head) = (self.before, self.head);
         let hold = |secrets_of: Option<i64>| {
@@ -121,7 +132,7 @@ impl Publication<'_> {
                 // independent.
                 let secrets_of = (!self.spec.has_independent_source()).then_some(head.revision);
                 for spec in &mut release.predecessors {
-                    if self.is_forced {
+                    if self.is_forced || self.has_never_worked(spec) {
                         spec.follow_published();
                     } else if was_spared || content.harms_predecessors {
                         spec.hold = spec.hold.or_else(|| hold(secrets_of));
@@ -132,8 +143,11 @@ impl Publication<'_> {
             // The pods that an abort has left on older files have tried this content in its steps.
             _ if follows_abort && was_tried => release.current.follow_published(),
             _ if is_rollback || release.since.is_some() => {}
+            // A predecessor on a lost node will be replaced as soon as it is back. Until then, it
+            // needs the files that were written for it.
             _ => (release.predecessors.iter_mut())
-                .for_each(quorate_crds::PodSpecFiles::follow_published),
+                .filter(|spec| self.inputs.templates().any(|pod| spec.has(&pod.hash)))
+                .for_each(PodSpecFiles::follow_published),
         }
         let is_published = |hold: &mut Hold| {
             (self.log.get(&hold.revision)).is_some_and(|held| held.hash == head.hash)
@@ -269,7 +283,7 @@ pub(super) fn list_pods(state: &mut RolloutState, head: &Head, inputs: &RolloutI
     });
     all.pods
         .retain(|_, own| !own.is_hold || held.contains(&own.revision));
-    for pod in &inputs.pods {
+    for pod in inputs.pods.iter().chain(&inputs.away) {
         let id = pod_id(&pod.uid);
         let hold = pod.health.template.as_ref().and_then(|template| {
             let release = health.releases.get(&template.workload)?;

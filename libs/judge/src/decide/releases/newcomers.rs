@@ -1,9 +1,9 @@
 //! Gives the change that is on trial to a new pod that cannot start on the published files.
 //!
 //! A deploy that adds a member to a StatefulSet often adds its name to the config too. The template
-//! stays as it is, so only the member's failure shows that it needs the change. Such a *newcomer*
-//! may be down for any other reason, so it judges nothing until it works, and a workload has one at
-//! a time.
+//! stays as it is, so the new member gets the change at once, and any other new pod when it fails to
+//! start. Such a *newcomer* may be down for any other reason, so it judges nothing until it works,
+//! and a workload has one at a time.
 
 use quorate_crds::{Release, pod_id};
 
@@ -24,8 +24,9 @@ impl Step<'_> {
         };
         let pods = self.new_pods(release);
         let is_down = |id: &String| {
-            let mut down = pods.iter().filter(|(exposure, _)| !exposure.works());
-            down.any(|(exposure, _)| pod_id(&exposure.pod.uid) == *id)
+            let mut working = pods.iter().filter(|(exposure, _)| exposure.works());
+            inputs.templates().any(|pod| pod_id(&pod.pod) == *id)
+                && !working.any(|(exposure, _)| pod_id(&exposure.pod.uid) == *id)
         };
         // If no other pod can judge the change, the step chooses among the pods that are down.
         let has_judges = (inputs.following()).any(|(pod, _)| pod.ready && pod.health.role.tries());
@@ -44,8 +45,21 @@ impl Step<'_> {
                 .min_by_key(|(exposure, _)| exposure.pod.health.created_at)?;
             Some(pod_id(&oldest.0.pod.uid))
         };
+        // A member that replaces no pod belongs to a scale-up. Its first start may store
+        // what it has read, so it must not have to fail first.
+        let new_member = || {
+            let is_ordinary = !release.tries(change.hash) && !inputs.has_lost_pods;
+            let member = inputs.starting.iter().find(|pod| {
+                pod.workload == self.workload
+                    && pod.kind == Some("statefulset")
+                    && pod.created_at >= change.written_at(false) - Times::RELEASE_LAG
+                    && release.current.has(&pod.hash)
+                    && !inputs.replicas.contains_key(&pod.pod)
+            });
+            member.filter(|_| is_ordinary).map(|pod| pod_id(&pod.pod))
+        };
         if has_judges {
-            release.newcomer = present.filter(is_down).or_else(next);
+            release.newcomer = present.filter(is_down).or_else(next).or_else(new_member);
         }
     }
 }

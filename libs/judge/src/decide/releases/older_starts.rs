@@ -37,7 +37,8 @@ impl Step<'_> {
             kind: None,
             pods: BTreeMap::new(),
         });
-        let staying = self.context.inputs.templates();
+        let inputs = self.context.inputs;
+        let staying = inputs.templates().chain(inputs.templates_away());
         let staying: Vec<_> = staying.map(|template| pod_id(&template.pod)).collect();
         starts.pods.retain(|id, started_at| {
             let has_restarted = runs.get(id).is_some_and(|(run, _)| run > started_at);

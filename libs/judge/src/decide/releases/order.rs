@@ -118,6 +118,12 @@ impl Workload<'_> {
         self.pods_of(spec).next().is_some()
     }
 
+    /// Whether pods of a pod spec are on lost nodes, and may come back.
+    fn has_pods_away(&self, spec: &PodSpecFiles) -> bool {
+        let mut away = self.context.inputs.templates_away();
+        away.any(|pod| pod.workload == self.name && spec.has(&pod.hash))
+    }
+
     /// When a workload without a record was deployed, if that is a release. It is none if the
     /// workload is only new to this operator, or is installed together with the first files.
     fn deployed_at(&self, head: &Head, change: &Change<'_>) -> Option<Timestamp> {
@@ -172,7 +178,8 @@ impl Workload<'_> {
 
     /// Adds the template of a restart to its pod spec, in place of those that have no pod left.
     fn list(&self, spec: &mut PodSpecFiles, pod: &PodTemplate) {
-        let listed = self.context.inputs.pods.iter();
+        let inputs = self.context.inputs;
+        let listed = inputs.pods.iter().chain(&inputs.away);
         let listed: Vec<_> = listed
             .filter_map(|pod| template_in(self.name, pod))
             .collect();
@@ -207,7 +214,9 @@ impl Workload<'_> {
             .iter()
             .filter_map(|pod| template_in(self.name, pod));
         let may_get_a_pod = inputs.has_lost_pods || all.any(|hash| release.current.has(hash));
-        let has_lost_all = !self.has_pods(&release.current) && release.since.is_none_or(is_settled);
+        let has_lost_all = !self.has_pods(&release.current)
+            && !self.has_pods_away(&release.current)
+            && release.since.is_none_or(is_settled);
         let is_desired_again = |spec: &PodSpecFiles| {
             let held = spec.hold.and_then(|hold| log.get(&hold.revision));
             let both = held.zip(desired.as_ref().ok());
@@ -227,9 +236,14 @@ impl Workload<'_> {
             };
             is_revert && spec.hold.is_none() && self.pods_of(spec).any(is_younger)
         };
+        // A third pod spec that is deployed with the revert has not had the published files.
+        let comes_with_revert = (release.content.as_ref()).is_none_or(|content| {
+            content.hash != head.hash && desired.iter().any(|new| new.hash == content.hash)
+        });
         release.predecessors.iter().position(|spec| {
             let is_alone = has_lost_all && (!may_get_a_pod || is_starting(spec));
-            let is_awaited = is_desired_again(spec) && release.since.is_some();
+            let is_awaited =
+                is_desired_again(spec) && release.since.is_some() && !comes_with_revert;
             self.has_pods(spec) && (is_alone || is_awaited || follows_revert(spec))
         })
     }
@@ -263,10 +277,12 @@ impl Workload<'_> {
                 .filter_map(|pod| template_in(self.name, pod));
             self.has_pods(spec) || all.any(|hash| spec.has(hash))
         };
+        // A pod on a lost node keeps no release open, but needs its record when it comes back.
         if !inputs.has_lost_pods {
-            release.predecessors.retain(exists);
+            (release.predecessors).retain(|spec| exists(spec) || self.has_pods_away(spec));
         }
-        if release.predecessors.is_empty() || stands_still {
+        let is_replaced = |spec: &PodSpecFiles| !inputs.has_lost_pods && !exists(spec);
+        if release.predecessors.iter().all(is_replaced) || stands_still {
             release.since = None;
         }
     }

@@ -30,7 +30,8 @@ impl<'a> Step<'a> {
 
     /// The hashes of the templates that have any pod, also one that is being deleted.
     fn templates_in_use(self) -> impl Iterator<Item = &'a str> {
-        let listed = self.context.inputs.pods.iter();
+        let inputs = self.context.inputs;
+        let listed = inputs.pods.iter().chain(&inputs.away);
         let listed = listed.filter_map(move |pod| template_in(self.workload, pod));
         listed.chain(self.templates().into_iter().map(|of| of.hash.as_str()))
     }

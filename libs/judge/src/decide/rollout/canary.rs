@@ -8,6 +8,7 @@
 //! every gate has passed. Stale pods are not chosen. In a large cluster some pod is usually unable
 //! to report, and would block the step, so silent pods are ignored after a while. A few pods must
 //! not speak for many, so more than half of the canary pods must still have applied the candidate.
+//! A canary pod whose node is lost gets a successor ([`Successors`]).
 //!
 //! A step waits while the old pods fail a gate too, and ends early if its pods are healthy while
 //! the old pods fail ([`Sides`]). Without the health gate, the health of a pod fails a step only if
@@ -28,6 +29,7 @@ use quorate_crds::{
 use super::{
     Evaluation, RolloutOutcome,
     selection::{self, Choice},
+    successors::Successors,
 };
 use crate::{
     decide::{
@@ -83,7 +85,11 @@ impl Tally<'_> {
 }
 
 /// Counts the canary pods that a step matches.
-fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) -> Tally<'a> {
+fn tally<'a>(
+    (rollout, active): (&Rollout, &ActiveRollout),
+    among: &Step,
+    inputs: &'a RolloutInputs,
+) -> Tally<'a> {
     let mut tally = Tally {
         selected: 0,
         applied: Vec::new(),
@@ -93,6 +99,7 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
         waiting: Vec::new(),
     };
     let timed_out = inputs.seconds_since(active.since) >= Times::REPORT_TIMEOUT;
+    let awaits_hooks = inputs.seconds_since(active.since) < rollout.progress_deadline().seconds();
     let (matches, victims) = (
         among.matcher(),
         Victims::of(inputs).filter(|victims| victims.obstacle().is_some()),
@@ -116,7 +123,11 @@ fn tally<'a>(active: &ActiveRollout, among: &Step, inputs: &'a RolloutInputs) ->
             continue;
         }
         tally.selected += 1;
+        // An outage can keep a hook from working. The application has not read the files then, so
+        // its bake time has not begun.
+        let has_lapsed = replica.reload.has_hook_worked && replica.reload.error.is_some();
         match state {
+            Some(ReplicaState::Applied) if has_lapsed && awaits_hooks => tally.waiting.push(pod),
             Some(ReplicaState::Applied) => tally.applied.push(pod),
             Some(ReplicaState::Rejected) if is_stuck => tally.waiting.push(pod),
             Some(ReplicaState::Rejected) => {}
@@ -199,8 +210,8 @@ pub(super) fn evaluate(
     };
     // The pods of earlier steps say nothing about the zone or the nodes that this step names, so
     // the pods that match this step are also counted by themselves.
-    let own = tally(active, rules, inputs);
-    let tally = tally(active, &Step::default(), inputs);
+    let own = tally((rollout, active), rules, inputs);
+    let tally = tally((rollout, active), &Step::default(), inputs);
     let (total, accepted, rejected) = (tally.selected, tally.applied.len(), tally.rejected.len());
     let groups = Groups::of_candidate(active, inputs);
     let full_bake = pods::bake_time(rollout, rules.bake_time, &groups.new);
@@ -240,7 +251,13 @@ pub(super) fn evaluate(
         (bake, allowed.saturating_sub(rejected)),
         inputs,
     );
-    if let Some(verdict) = verdict_of_health(rollout, &health) {
+    let choice = Choice {
+        head,
+        proposal: &active.proposal,
+        inputs,
+    };
+    let successors = Successors { choice, active };
+    if let Some(verdict) = verdict_of_health(rollout, &health).or_else(|| successors.verdict()) {
         return (
             RolloutOutcome::RollBack(verdict.within(&step_name)),
             progress,
@@ -254,11 +271,7 @@ pub(super) fn evaluate(
         active,
         inputs,
         tally,
-        choice: Choice {
-            head,
-            proposal: &active.proposal,
-            inputs,
-        },
+        choice,
         sides: Sides::compare((&groups, &health), (rollout, head), inputs),
         health,
         aftermath: Victims::of(inputs).and_then(Victims::obstacle),
@@ -267,7 +280,9 @@ pub(super) fn evaluate(
         remaining,
         step_name,
     };
-    if let Some(next) = step.with_release() {
+    if let Some((next, lost)) = successors.replace((index, rules)) {
+        (RolloutOutcome::Replace(next, lost), progress)
+    } else if let Some(next) = step.with_release() {
         (RolloutOutcome::Update(next), progress)
     } else if rules.pause.is_some() {
         step.wait_for_person(progress)
@@ -514,7 +529,7 @@ impl RunningStep<'_> {
     fn wait_for_pods(&self, mut progress: Progress) -> Evaluation {
         let (counts, ignored) = (self.counts(), self.tally.silent.len());
         let describe = |pod: &&Pod| match self.inputs.replicas.get(&pod.uid) {
-            Some(report) if report.reload.revision.is_some() => {
+            Some(report) if report.reload.revision.is_some() || report.reload.error.is_some() => {
                 let why = report.reload.error.as_deref().unwrap_or("still reloading");
                 format!("{} ({why})", pod.name)
             }

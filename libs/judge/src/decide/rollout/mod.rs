@@ -14,9 +14,10 @@ pub mod passed;
 mod quorum;
 pub(super) mod records;
 mod selection;
+mod successors;
 
 use quorate_crds::{
-    ActiveRollout, ContentRef, Cure, Rollout, RolloutMode, Strategy,
+    ActiveRollout, ContentRef, Cure, LostCanaries, Rollout, RolloutMode, Strategy,
     head::{Head, hex},
 };
 use sha2::{Digest, Sha256};
@@ -36,6 +37,8 @@ pub enum RolloutOutcome {
     Wait,
     /// Change the rollout state: begin the next step, pause or resume.
     Update(ActiveRollout),
+    /// Go on with successors for canary pods whose nodes do not answer.
+    Replace(ActiveRollout, LostCanaries),
     /// End the bake time of this step, since the candidate cures failing pods.
     Cure(Cure),
     /// Publish the candidate.

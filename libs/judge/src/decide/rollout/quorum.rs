@@ -66,7 +66,9 @@ struct Votes<'a> {
 impl<'a> Votes<'a> {
     fn count(active: &ActiveRollout, inputs: &'a RolloutInputs) -> Self {
         let mut votes = Self::default();
-        for pod in inputs.pods.iter().filter(|pod| inputs.is_eligible(pod)) {
+        // A pod on a lost node may still serve, so it stays a voter.
+        let all = inputs.pods.iter().chain(&inputs.away);
+        for pod in all.filter(|pod| inputs.is_eligible(pod)) {
             votes.total += 1;
             let report = ballot(pod, active, inputs);
             match report.map(|report| (report.state, report)) {

@@ -30,7 +30,15 @@ pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs:
     let is_superseded = state.rollout.is_none()
         && earlier.is_some_and(|active| Some(active.proposal.revision) == state.superseded);
     let is_idle = state.rollout.is_none() && !is_superseded;
+    let is_same_trial = (state.rollout.as_ref().zip(earlier))
+        .is_some_and(|(now, earlier)| now.proposal == earlier.proposal);
     let health = &mut *state.health;
+    if !is_same_trial {
+        (health.chosen_at, health.lost_canaries) = (None, None);
+    }
+    if has_chosen {
+        health.chosen_at = Some(inputs.now);
+    }
     // Only the next candidate may inherit the canary pods of an interrupted rollout, and that
     // candidate follows within moments. So a new revision, or a write without a rollout, drops
     // them.

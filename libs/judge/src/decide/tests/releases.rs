@@ -3,6 +3,7 @@
 
 mod aborts;
 mod jobs;
+mod nodes;
 mod starts;
 mod web;
 

@@ -216,7 +216,12 @@ impl Rollback<'_> {
         let exposed = self.finding.exposed().into_iter();
         let exposed = exposed.filter(|(pod, is_troubled)| *is_troubled || reloads(pod));
         let earlier = Victims::of(self.inputs).into_iter().flat_map(Victims::down);
+        let away = self.inputs.away.iter().filter(|pod| {
+            let report = self.inputs.replicas.get(&pod.uid);
+            report.is_some_and(|report| report.hash.as_deref() == Some(hash))
+        });
         let all = earlier
+            .chain(away)
             .chain(self.stuck_pods(hash))
             .chain(exposed.map(|(pod, _)| pod));
         let all = all.filter(|pod| pod.health.origin.is_none());

@@ -114,6 +114,8 @@ pub(super) enum Advice {
     AwaitEnd(String),
     /// A pod is late because its node does not answer.
     AwaitNode { pod: String, node: String },
+    /// A workload replaces no pod while this node is lost.
+    FreeNode(String),
     /// A release is late to reach the workload. It runs this Job as a hook, if that is known.
     AwaitRelease(Option<String>),
     /// This config has yet to publish or to try what the change needs.
@@ -327,6 +329,10 @@ impl Advice {
             ),
             Self::AwaitNode { pod, node } => format!(
                 "find out why node {node} of pod {pod} does not answer with `kubectl describe node {node}`"
+            ),
+            Self::FreeNode(node) => format!(
+                "bring node {node} back. If it is gone for good, make sure that its machine is off, \
+                 and remove it with `kubectl delete node {node}`"
             ),
             Self::AwaitRelease(Some(job)) => format!(
                 "find out why Job {job} has not finished with `kubectl describe job {job} -n {namespace}`"

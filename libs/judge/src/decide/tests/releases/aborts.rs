@@ -50,3 +50,12 @@ fn without_the_health_gate_the_older_pods_keep_their_files_until_a_change_passes
     assert_eq!(web.published(), "with a new password");
     assert!(web.release().current.hold.is_none());
 }
+
+#[test]
+fn a_third_version_that_comes_with_the_revert_starts_on_it() {
+    let mut web = Web::in_release();
+    assert_eq!(web.after(1).after(21).published(), "new");
+    web.write("old").create("c1");
+    assert!(web.starts_on("old"));
+    assert_eq!(web.release().current.digest, web.template("c1").spec);
+}

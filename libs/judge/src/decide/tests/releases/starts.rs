@@ -298,6 +298,22 @@ fn a_new_member_that_cannot_start_gets_the_change_beside_the_canary() {
 }
 
 #[test]
+fn a_member_of_a_scale_up_starts_on_the_change() {
+    let newcomer = |replaces_a_pod: bool| {
+        let mut web = Web::new(&two_steps());
+        web.inputs.has_lost_pods = replaces_a_pod;
+        web.write("new").inputs.starting = vec![PodTemplate {
+            kind: Some("statefulset"),
+            ..web.template("a3")
+        }];
+        assert_eq!(web.after(3).canaries().len(), 1, "an older member judges");
+        let active = web.head.rollout_state.rollout.as_ref().unwrap();
+        active.selects("a3", Timestamp::UNIX_EPOCH)
+    };
+    assert!(newcomer(false) && !newcomer(true));
+}
+
+#[test]
 fn a_digest_without_probes_is_no_other_pod_spec() {
     let mut web = Web::new(&two_steps());
     for pod in &mut web.inputs.pods {
@@ -317,4 +333,20 @@ fn no_pod_of_a_release_is_evicted_while_all_are_down_that_had_worked() {
     let mut web = after_late_failure();
     assert_eq!(web.after(40).evicted(), [""; 0]);
     assert_eq!(web.after(560).evicted().len(), 1, "the deadline has passed");
+}
+
+#[test]
+fn a_bake_time_waits_for_a_hook_that_has_worked_before() {
+    for has_hook_worked in [true, false] {
+        let mut web = Web::new(&one_step());
+        let canary = web.write("new").after(3).canaries()[0].to_owned();
+        web.apply(&canary, 2);
+        let reload = &mut web.inputs.replicas.get_mut(&canary).unwrap().reload;
+        (reload.error, reload.has_hook_worked) = (Some("503".into()), has_hook_worked);
+        let expected = if has_hook_worked { "old" } else { "new" };
+        assert_eq!(web.after(1).after(30).published(), expected);
+        if has_hook_worked {
+            assert_eq!(web.apply(&canary, 2).after(1).after(21).published(), "new");
+        }
+    }
 }

@@ -59,7 +59,7 @@ impl Web {
     /// The inputs with what the head says of the pods.
     pub fn interpreted(&self) -> RolloutInputs {
         let mut inputs = self.inputs.clone();
-        releases::roles::assign(&mut inputs, &rollout_of(&self.spec), &self.head);
+        interpret(&mut inputs, &self.spec, Some(&self.head));
         inputs.victims = self.head.rollout_state.health.victims.clone();
         inputs
     }
@@ -159,6 +159,7 @@ impl Web {
             spec: name[..1].into(),
             images: vec![name[..1].into()],
             start: self.traits,
+            node: None,
             created_at: self.now(),
             ends_at: None,
         }

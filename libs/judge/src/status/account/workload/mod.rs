@@ -4,6 +4,7 @@
 //! modules describe the pods, the release and the configs that its sidecars read.
 
 mod changes;
+mod lost_node;
 mod notes;
 mod plain_pods;
 mod pods;

@@ -5,7 +5,7 @@ use quorate_crds::{
 };
 use quorate_resolve::{ProblemKind, Problems};
 
-use super::{Facts, plain_pods, pods, slow_start};
+use super::{Facts, lost_node, plain_pods, pods, slow_start};
 use crate::{
     Reason,
     decide::{
@@ -96,7 +96,7 @@ pub(super) fn read(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Readi
     let reading = if facts.inputs.wants_no_pods() {
         at_zero(reading)
     } else {
-        slow_start::explain(facts, reading)
+        lost_node::explain(facts, slow_start::explain(facts, reading))
     };
     let difference = differing_secrets(facts.findings);
     let needs_person = reading.state.needs_person();
