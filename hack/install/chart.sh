@@ -78,5 +78,10 @@ check_installation() {
     sleep 2
   done
   # Only a real pod shows that the nodes have the sidecar's image, or may pull it.
-  "${check[@]}" --trial-pod || fail "The chart is installed, but this check fails."
+  report=$("${check[@]}" --trial-pod) || fail "$report"$'\n'"The chart is installed, but this check fails."
+  echo "$report"
+  if grep -q '^trial-pod  *skipped' <<<"$report"; then
+    echo "The trial pod was skipped, so nothing shows yet that the nodes can run the sidecar." \
+      "Run kubectl quorate check --trial-pod in a namespace where you may create pods." >&2
+  fi
 }

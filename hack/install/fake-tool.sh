@@ -23,6 +23,7 @@ case $call in
   kubectl*minikube*) echo "${FAKE_MINIKUBE:-}" ;;
   kubectl*"get namespace shop "*) echo shop ;;
   helm*--dry-run*) printf '  namespace: %s\n' quorate-system "${FAKE_SERVED:-shop}" ;;
+  *--trial-pod) echo "trial-pod   ${FAKE_TRIAL:-ok}   a message" ;;
   "podman info --format "*) echo arm64 ;;
   "kind get clusters") echo dev ;;
   "helm version "*) echo "${FAKE_HELM:-v3.19.0}" ;;

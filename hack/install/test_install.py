@@ -255,6 +255,11 @@ class Install(unittest.TestCase):
             self.assertNotIn(next_step, self.output)
             self.assertEqual(self.calls.count("--trial-pod"), int(failing == "--trial-pod"))
 
+    def test_a_skipped_trial_is_told(self):
+        for result in ["ok", "skipped"]:
+            self.make(FAKE_TRIAL=result)
+            self.assertEqual("The trial pod was skipped" in self.output, result == "skipped")
+
     def test_the_plugin_alone_needs_no_cluster(self):
         self.make("plugin", without="kubectl helm")
         self.assertTrue((self.home / ".cargo/bin/kubectl-quorate").exists())

@@ -1,6 +1,9 @@
 //! Gives a config a Canary over the pods of an adopted workload. Pure.
 
-use quorate_crds::DistributedConfig;
+use quorate_crds::{
+    DistributedConfig,
+    names::{PROTECT, PROTECT_RELEASES},
+};
 use serde_json::{Value, json};
 
 use crate::patch::PatchPlan;
@@ -33,5 +36,38 @@ pub fn note(config: &DistributedConfig, workload: &Value, is_wanted: bool) -> Op
                 .into(),
         ),
         (None, false) => None,
+    }
+}
+
+/// Suggests the annotation that stops a bad release, if a Deployment that gets a Canary lacks it.
+pub fn release_advice(workload: &Value, is_wanted: bool) -> Option<String> {
+    let is_deployment = workload.pointer("/spec/strategy/type") == Some(&json!("RollingUpdate"));
+    let is_guarded = workload["metadata"]["annotations"][PROTECT] == PROTECT_RELEASES;
+    (is_wanted && is_deployment && !is_guarded).then(|| {
+        format!(
+            "a change that comes with a new image reaches pods as fast as the rolling update does: \
+             annotate the Deployment with `{PROTECT}: {PROTECT_RELEASES}` to stop a bad release at \
+             its first pod"
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deployment_learns_how_to_stop_a_bad_release() {
+        let mut workload = json!({"spec": {"strategy": {"type": "RollingUpdate"}}});
+        let advice = release_advice(&workload, true).unwrap();
+        assert!(
+            advice.contains("`quorate.io/protect: releases`"),
+            "{advice}"
+        );
+        assert_eq!(release_advice(&workload, false), None);
+        workload["metadata"] = json!({"annotations": {"quorate.io/protect": "releases"}});
+        assert_eq!(release_advice(&workload, true), None);
+        let members = json!({"spec": {"updateStrategy": {"type": "RollingUpdate"}}});
+        assert_eq!(release_advice(&members, true), None);
     }
 }

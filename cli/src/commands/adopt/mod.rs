@@ -139,6 +139,9 @@ async fn plan(cluster: &Cluster, options: &AdoptArgs) -> Result<Plan> {
     if let Some(text) = canary::note(&plan.config, &plan.workload.data, options.canary) {
         note(&text);
     }
+    if let Some(advice) = canary::release_advice(&json!(plan.workload), options.canary) {
+        note(&advice);
+    }
     let lost = lost_tokens(&plan.before, &plan.after);
     plan.objections.extend(lost.filter(|_| !options.hide_token));
     for warning in advice::warnings(&plan.config, what, &plan.workload) {

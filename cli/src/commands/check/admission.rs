@@ -148,11 +148,14 @@ pub(super) async fn heads(cluster: &Cluster) -> Checked {
     }
 }
 
-/// The spec of a pod for dry runs, which Pod Security's level `restricted` admits.
+/// The spec of a pod for dry runs, which Pod Security's level `restricted` admits. A quota admits
+/// only pods that state their resources.
 pub(super) fn pod_spec() -> Value {
     serde_json::json!({"containers": [{"name": "app", "image": "none", "securityContext": {
         "runAsNonRoot": true, "allowPrivilegeEscalation": false,
         "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"},
+    }, "resources": {
+        "requests": {"cpu": "5m", "memory": "16Mi"}, "limits": {"cpu": "200m", "memory": "64Mi"},
     }}]})
 }
 

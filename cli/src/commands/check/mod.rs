@@ -5,6 +5,7 @@ mod admission;
 mod clocks;
 mod crds;
 mod protection;
+mod replicas;
 pub(super) mod rights;
 mod startup;
 mod trial_pod;
@@ -92,6 +93,17 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: CheckArgs) -> Res
     let operators = installation::operators(cluster).await;
     let policies = admission::policies(cluster, operators.as_deref().unwrap_or_default()).await;
     let protection = protection::check(cluster, operators.as_deref().ok()).await;
+    let serving = (operators.iter().flatten()).find(|operator| operator.serves(&cluster.namespace));
+    let (mut silent_replica, mut architecture) = (None, None);
+    if let Some(operator) = serving {
+        silent_replica = replicas::silent(cluster, operator, clock.now()).await;
+        architecture = trial_pod::architecture(cluster, operator).await;
+    }
+    // A silent replica explains a webhook that does not answer better than a firewall does.
+    let explained = |checked: Checked| match (&checked, &silent_replica) {
+        (Ok(Finding::Failed(_)), Some(replica)) => Ok(Finding::Failed(replica.clone())),
+        _ => checked,
+    };
     let has_sidecars = !admission::is_left_out(
         operators.as_deref().unwrap_or_default(),
         admission::SIDECARS,
@@ -118,7 +130,10 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: CheckArgs) -> Res
             );
         }
     }
-    report.add("protection", protection.checked);
+    if let Some(replica) = &silent_replica {
+        report.add("operator-nodes", Ok(Finding::Warning(replica.clone())));
+    }
+    report.add("protection", explained(protection.checked));
     report.add("your-rights", rights::of_user(cluster).await);
     report.add("policies", policies);
     report.add("heads", admission::heads(cluster).await);
@@ -127,7 +142,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: CheckArgs) -> Res
         Ok(None) if !has_sidecars => Finding::Ok("this installation has no sidecars".into()),
         _ => admission::injection(&cluster.namespace, &sidecar),
     };
-    report.add("injection", Ok(injection));
+    report.add("injection", explained(Ok(injection)));
     if let Ok(Some(sidecar)) = &sidecar {
         report.add("pod-start", startup::check(cluster, sidecar).await);
     }
@@ -138,7 +153,8 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: CheckArgs) -> Res
         let checked = match &sidecar {
             _ if report.has_failed() => skipped("another check has failed"),
             Ok(Some(sidecar)) => {
-                Box::pin(trial_pod::check(cluster, sidecar, options.timeout)).await
+                let pod = (sidecar, architecture.as_deref());
+                Box::pin(trial_pod::check(cluster, pod, options.timeout)).await
             }
             _ => skipped("no pod with a sidecar can be created here: see the check injection"),
         };

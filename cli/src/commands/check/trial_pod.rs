@@ -4,7 +4,10 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::api::{
+    apps::v1::Deployment,
+    core::v1::{ContainerStatus, Pod},
+};
 use kube::{
     Api, ResourceExt,
     api::{ApiResource, DeleteParams, DynamicObject, PostParams},
@@ -17,6 +20,7 @@ use super::{Checked, Finding, admission::pod_spec};
 use crate::{
     cluster::{Cluster, call},
     format::printable,
+    installation::Operator,
     printer::note,
 };
 
@@ -25,6 +29,9 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 /// The container that stands for the application.
 const APP: &str = "app";
+
+/// The label of a node's architecture.
+const ARCHITECTURE: &str = "kubernetes.io/arch";
 
 /// Words by which container runtimes say that a registry wants a login.
 const REFUSALS: [&str; 5] = [
@@ -35,14 +42,31 @@ const REFUSALS: [&str; 5] = [
     "forbidden",
 ];
 
+/// The architecture to which the chart keeps an operator. Images that `make install` has built have
+/// no other.
+pub(super) async fn architecture(cluster: &Cluster, operator: &Operator) -> Option<String> {
+    let deployments: Api<Deployment> = Api::namespaced(cluster.client.clone(), &operator.namespace);
+    let what = format!("get Deployment {}/{}", operator.namespace, operator.name);
+    let deployment = call(&what, deployments.get(&operator.name)).await.ok()?;
+    let mut selector = deployment.spec?.template.spec?.node_selector?;
+    selector.remove(ARCHITECTURE)
+}
+
 /// Creates the pod, waits for its start, and deletes it. `sidecar` is the container that injection
-/// adds.
-pub(super) async fn check(cluster: &Cluster, sidecar: &Value, limit: Span) -> Checked {
+/// adds, and `architecture` the only one that the operator may run on.
+pub(super) async fn check(
+    cluster: &Cluster,
+    (sidecar, architecture): (&Value, Option<&str>),
+    limit: Span,
+) -> Checked {
     let (client, namespace) = (&cluster.client, &cluster.namespace);
     // With a name of our own, the pod is deleted even if the reply to its creation is lost.
     let name = format!("quorate-trial-{:x}", Timestamp::now().as_microsecond());
     let resource = ApiResource::erase::<Pod>(&());
     let mut pod = DynamicObject::new(&name, &resource).data(json!({"spec": spec(sidecar, limit)}));
+    if let Some(architecture) = architecture {
+        pod.data["spec"]["nodeSelector"][ARCHITECTURE] = architecture.into();
+    }
     (pod.labels_mut()).insert(quorate_injection::LABEL.into(), "true".into());
     // A sidecar without a config needs no rights.
     (pod.annotations_mut()).insert("quorate.io/api".into(), "unix".into());
@@ -89,10 +113,6 @@ fn spec(sidecar: &Value, limit: Span) -> Value {
     for field in ["image", "imagePullPolicy"] {
         app[field] = sidecar[field].clone();
     }
-    // A quota admits only pods that state these.
-    app["resources"] = json!({
-        "requests": {"cpu": "5m", "memory": "16Mi"}, "limits": {"cpu": "200m", "memory": "64Mi"},
-    });
     spec
 }
 
