@@ -71,7 +71,7 @@ soak SKEW_BASE=4bc51ed quorate-tests skew::
 soak SKEW_BASE=6a448ce quorate-tests skew::
 soak PAGES_OF=releases quorate-tour readme::
 soak "$seed" quorate-tour node_service::
-soak "$seed" quorate-tests watchers::compared:: node::releases::
+soak "$seed" quorate-tests watchers::compared:: node::releases:: node::starts:: node::nodes::
 soak REQUESTS=5000 quorate-sim-api-server cluster::
 target/debug/with-cluster --node python3 -B -m unittest discover -v tests/spring || failed+=(tests/spring)
 make simulate SEEDS=10000 || failed+=("make simulate SEEDS=10000")
@@ -86,6 +86,11 @@ make "${twins[@]}" || failed+=("make ${twins[*]}")
 # The same with bad settings.
 twins=(twins SEEDS=30 "FROM=$((10000000000 + ${twins[2]#FROM=}))")
 make "${twins[@]}" || failed+=("make ${twins[*]}")
+# Starts during a change, and then lost nodes.
+for _ in starts nodes; do
+  twins=(twins SEEDS=40 "FROM=$((10000000000 + ${twins[2]#FROM=}))")
+  make "${twins[@]}" || failed+=("make ${twins[*]}")
+done
 # These scenarios are rarely drawn, and too long for test-all.
 for seed in 86044 86107 101089 101117 10006344017 20000000122 20000000402 20000007006 20000008009; do
   make twins "SEED=$seed" || failed+=("make twins SEED=$seed")

@@ -10,6 +10,7 @@ mod cluster;
 mod dice;
 mod faults;
 mod link;
+mod lost_nodes;
 mod network;
 mod node;
 mod probes;

@@ -25,6 +25,8 @@ pub struct Network {
     opened: u64,
     /// Until when the packets between a process and a cluster are held up.
     pub partitions: BTreeMap<(String, usize), Duration>,
+    /// Until when each lost node is away.
+    pub lost_nodes: BTreeMap<String, Duration>,
     /// When the last request arrives that is on its way.
     pub drained_at: Duration,
 }

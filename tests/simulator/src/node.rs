@@ -15,6 +15,7 @@ use std::{
 use clap::Parser;
 use quorate_coordination::Boottime;
 use quorate_crds::{
+    JOB_LABEL, TEMPLATE_LABELS,
     head::{Bundle, BundleFile},
     names,
 };
@@ -155,6 +156,9 @@ impl World {
             });
             for pod in world.list("Pod").iter().filter(|pod| is_live(pod)) {
                 let name = meta(pod, "name");
+                if world.is_out_of_reach(pod) {
+                    continue;
+                }
                 if !sidecars.contains_key(name) && dice::chance(0.6) {
                     sidecars.insert(name.to_owned(), world.start_sidecar(pod));
                 }
@@ -198,14 +202,14 @@ impl World {
 
     fn start_sidecar(&mut self, pod: &Value) -> Link {
         let (name, uid, pin) = (meta(pod, "name"), meta(pod, "uid"), pin(pod));
+        let label = |key: &str| pod["metadata"]["labels"][key].as_str().map(str::to_owned);
         let options = Options {
             directory: name.into(),
             pod_name: name.to_owned(),
             pod_uid: uid.to_owned(),
             pins: pin.map(|pin| ("web".to_owned(), pin)).into_iter().collect(),
-            template: pod["metadata"]["labels"]["controller-revision-hash"]
-                .as_str()
-                .map(str::to_owned),
+            template: TEMPLATE_LABELS.into_iter().find_map(label),
+            job: label(JOB_LABEL),
             ..OPTIONS.clone()
         };
         let trouble = Trouble {

@@ -38,7 +38,8 @@ impl Namespace {
     fn path(&self, resource: &str) -> String {
         let group = match resource.split(['/', '?']).next().unwrap_or_default() {
             "namespaces" => return format!("/api/v1/{resource}"),
-            "deployments" | "statefulsets" | "daemonsets" => "apis/apps/v1",
+            "deployments" | "replicasets" | "statefulsets" | "daemonsets" => "apis/apps/v1",
+            "jobs" => "apis/batch/v1",
             "poddisruptionbudgets" => "apis/policy/v1",
             "distributedconfigs" => "apis/quorate.io/v1alpha1",
             _ => "api/v1",

@@ -62,6 +62,8 @@ pub struct Timeline(Vec<Moment>);
 pub struct Moment {
     pub at: Time,
     pub pods: Vec<PodView>,
+    /// The pods of other controllers.
+    pub guests: Vec<PodView>,
     pub status: Status,
 }
 
@@ -73,6 +75,8 @@ pub struct PodView {
     pub activity: Activity,
     /// What the pod has read last. Of a config, it is what the files hold while no process runs.
     pub content: Option<Content>,
+    /// The number of the settings with which its process has last started.
+    pub started_on: Option<u32>,
     pub crashes: u32,
     pub image: String,
     pub defect: Option<Defect>,
@@ -105,6 +109,7 @@ pub enum Activity {
 
 /// The typed parts of a config's status.
 #[derive(Clone, Debug, Default, PartialEq)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Status {
     /// The condition `Ready`, unless it is absent or unknown.
     pub ready: Option<bool>,
@@ -112,6 +117,7 @@ pub struct Status {
     pub is_reconciling: bool,
     pub is_baking: bool,
     pub has_unhealthy_pods: bool,
+    pub has_warning: bool,
 }
 
 impl Status {
@@ -133,6 +139,7 @@ impl Status {
             is_reconciling: is("Reconciling") == Some(true),
             is_baking: !status["bakingSince"].is_null(),
             has_unhealthy_pods: is("PodsHealthy") == Some(false),
+            has_warning: !status["warnings"][0].is_null(),
         }
     }
 
@@ -215,7 +222,9 @@ impl Timeline {
     /// Adds a moment if it differs from the last.
     pub fn record(&mut self, moment: Moment) {
         let last = self.last();
-        if (&moment.pods, &moment.status) != (&last.pods, &last.status) {
+        if (&moment.pods, &moment.guests, &moment.status)
+            != (&last.pods, &last.guests, &last.status)
+        {
             self.0.push(moment);
         }
     }

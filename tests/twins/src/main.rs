@@ -10,6 +10,7 @@ mod draw;
 mod exceptions;
 mod feed;
 mod gate;
+mod guests;
 mod history;
 mod invariants;
 mod load;

@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::{
+    guests,
     history::{History, Occurrence},
     invariants,
     manifests::{self, NODES, Version},
-    scenario::{Content, Defect, Deploy, Event, KeyChange, Pause, Role, Scenario},
+    scenario::{Content, Defect, Deploy, Event, Guest, KeyChange, Pause, Role, Scenario},
     site::Site,
     time::{self, SETTLE_TIME, Time, seconds},
     tool::{self, Outcome, Purpose, Wait},
@@ -257,6 +258,7 @@ impl<'a> Play<'a> {
                 self.set_template().await?;
             }
             Event::Deploy(deploy) => self.deploy(deploy).await?,
+            Event::Guest(guest) => self.start_guest(guest).await?,
             Event::TakeBack => {
                 let password = self.content.password;
                 (self.version, self.content) = self.before_deploy;
@@ -311,6 +313,21 @@ impl<'a> Play<'a> {
             self.pass(seconds(deploy.gap_seconds)).await?;
             self.set_template().await
         }
+    }
+
+    async fn start_guest(&mut self, guest: Guest) -> Result<()> {
+        self.before_deploy = (self.version, self.content);
+        let mut version = self.version;
+        if guest != Guest::Job {
+            version.key += 1;
+            self.content.keys.last = version.key;
+        }
+        if guest == Guest::Preview {
+            self.content.keys.first = version.key;
+        }
+        self.change_sources(Event::GoodChange).await?;
+        self.protected.start_guest(guest, version).await?;
+        self.plain.start_guest(guest, version).await
     }
 
     async fn change_sources(&mut self, event: Event) -> Result<()> {
@@ -485,6 +502,15 @@ async fn disturb(
         Event::Outage { seconds: count } => twin.world.database_back_at = now + seconds(count),
         Event::UncleanState => twin.world.needs_recovery = true,
         Event::NodeLoss => twin.lost_node = Some(NODES[0].to_owned()),
+        Event::NodeOutage {
+            node,
+            seconds: count,
+        } => {
+            let back_at = count.map(|count| now + seconds(count));
+            twin.node_outage = Some((NODES[node], now..back_at.unwrap_or(Time::MAX)));
+            twin.world.node_back_at = back_at.unwrap_or_default();
+        }
+        Event::Abort => guests::remove_preview(&twin.namespace).await?,
         Event::StrayCrash => {
             if let Some(pod) = pods.next() {
                 pod.container.exit(1, now);

@@ -1,8 +1,10 @@
 //! A played pod: it is bound to a node, reads the sources that it names, and reports its status.
 
+use std::ops::Range;
+
 use anyhow::{Context, Result};
 use kube::{ResourceExt, api::DynamicObject};
-use quorate_crds::TEMPLATE_LABELS;
+use quorate_crds::{JOB_LABEL, TEMPLATE_LABELS};
 use serde_json::{Value, json};
 
 use crate::{
@@ -14,7 +16,7 @@ use crate::{
     manifests::{self, APP, NODES, SourceNames},
     pod_status,
     scenario::{Content, Defect, Flaw, Kind, Role, Scenario, SourceUse},
-    time::{self, Time},
+    time::{self, NODE_GRACE, Time},
     world::{Behaviour, Run, World},
 };
 
@@ -32,7 +34,13 @@ pub struct Pod {
     pub container: Container,
     pub placed_at: Option<Time>,
     pub deleted_at: Option<Time>,
+    /// When Kubernetes has marked it, because its node does not answer.
     pub lost_at: Option<Time>,
+    /// Whether its node is cut off, which Kubernetes may not know yet.
+    is_cut_off: bool,
+    /// The uid of its Job.
+    pub job: Option<String>,
+    started_on: Option<u32>,
     /// When the kubelet next updates the files of the volumes.
     pub refresh_at: Option<Time>,
     /// Whether it was deleted, and its container has ended.
@@ -74,6 +82,9 @@ impl Pod {
             placed_at: None,
             deleted_at: None,
             lost_at: None,
+            is_cut_off: false,
+            job: object.labels().get(JOB_LABEL).cloned(),
+            started_on: None,
             refresh_at: None,
             has_stopped: false,
             is_gone: false,
@@ -94,7 +105,21 @@ impl Pod {
 
     /// Whether a kubelet that answers has the pod, and is not ending it.
     pub const fn is_on_live_node(&self) -> bool {
-        self.placed_at.is_some() && self.deleted_at.is_none() && self.lost_at.is_none()
+        self.placed_at.is_some() && self.deleted_at.is_none() && !self.is_out_of_reach()
+    }
+
+    const fn is_out_of_reach(&self) -> bool {
+        self.is_cut_off || self.lost_at.is_some()
+    }
+
+    /// Cuts its kubelet and its sidecar off during this time, and reconnects them after it.
+    pub fn follow_outage(&mut self, outage: &Range<Time>) {
+        let (now, marked_at) = (time::now(), outage.start + NODE_GRACE);
+        self.is_cut_off = outage.contains(&now);
+        self.lost_at = (self.is_cut_off && now >= marked_at).then_some(marked_at);
+        if let Some(reader) = self.reader.as_mut().filter(|_| self.is_cut_off) {
+            reader.stop_sidecar();
+        }
     }
 
     /// Whether it reads a copy of its settings.
@@ -126,7 +151,8 @@ impl Pod {
         let Some(reload) = self.reader.as_ref().filter(is_due).map(|due| due.reload) else {
             return Ok(());
         };
-        let sidecar = Sidecar::start(namespace, api_server, self, reload).await?;
+        let directory = self.reader.as_mut().and_then(Reader::take_directory);
+        let sidecar = Sidecar::start(namespace, api_server, self, (reload, directory)).await?;
         if let (Some(reader), Some(sidecar)) = (&mut self.reader, sidecar) {
             reader.attach(sidecar);
         }
@@ -148,7 +174,7 @@ impl Pod {
         world: &mut World,
     ) -> Result<()> {
         let (application, now) = (&scenario.application, time::now());
-        if self.placed_at.is_none() || self.lost_at.is_some() {
+        if self.placed_at.is_none() || self.is_out_of_reach() {
             return Ok(());
         }
         if let Some(deleted_at) = self.deleted_at {
@@ -251,6 +277,7 @@ impl Pod {
                     has_logged_in: world.accepts(content.password, now),
                     has_reloaded: false,
                 };
+                self.started_on = Some(content.settings);
                 self.container.start(run, &scenario.application);
             }
             _ => self.container.fail_to_start(State::ConfigError, now),
@@ -289,6 +316,7 @@ impl Pod {
             _ if self.is_shut_out => return Ok(()),
             (None, _) => pod_status::unschedulable(self.seen_at),
             (Some(_), Some(lost_at)) => pod_status::on_lost_node(lost_at),
+            _ if self.is_cut_off => return Ok(()),
             (Some(placed_at), None) => {
                 let (container, image) = (&self.container, &self.image);
                 let mut status =
@@ -325,7 +353,7 @@ impl Pod {
     pub fn view(&self) -> PodView {
         let container = &self.container;
         let activity = match container.state {
-            _ if self.lost_at.is_some() => Activity::Lost,
+            _ if self.is_out_of_reach() => Activity::Lost,
             _ if self.deleted_at.is_some() => Activity::Terminating,
             _ if self.is_shut_out => Activity::Gated,
             _ if self.stands_by => Activity::Standby,
@@ -346,6 +374,7 @@ impl Pod {
             seen_at: self.seen_at,
             activity,
             content: self.content,
+            started_on: self.started_on,
             crashes: container.crashes,
             image: self.image.clone(),
             defect: self.defect,

@@ -268,6 +268,15 @@ pub enum Event {
     FullCluster,
     /// The kubelet of one pod never answers again.
     NodeLoss,
+    /// A node is cut off, and Kubernetes marks it only after a while. Without a time, it stays away.
+    NodeOutage {
+        node: usize,
+        seconds: Option<u64>,
+    },
+    /// A pod of another controller starts together with new settings.
+    Guest(Guest),
+    /// The pod of [`Guest::Preview`] is removed, and its settings stay.
+    Abort,
     /// The workload is deleted and applied again.
     Recreation,
     /// A StatefulSet is deleted with `--cascade=orphan`, and applied again.
@@ -278,6 +287,16 @@ pub enum Event {
     },
     /// The operator is killed. The next events do not wait for its return.
     OperatorStop,
+}
+
+/// A pod that reads the config beside the workload.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Guest {
+    Job,
+    /// It needs a key that its settings add.
+    SecondDeployment,
+    /// A new version of the workload, as Argo Rollouts starts it. Its settings rename a key.
+    Preview,
 }
 
 /// A new version of the program, and the settings that are written for it.
@@ -372,6 +391,12 @@ impl Scenario {
 
     pub fn has(&self, wanted: Event) -> bool {
         self.events().any(|event| event == wanted)
+    }
+
+    /// Whether pods start together with new settings, and with an unchanged image or as guests.
+    pub fn has_start_with_change(&self) -> bool {
+        self.workload.releases.settings == Delivery::Checksum
+            || (self.events()).any(|event| matches!(event, Event::Restart | Event::Guest(_)))
     }
 
     pub fn has_deploy(&self) -> bool {

@@ -19,6 +19,8 @@ pub const PROGRESS_DEADLINE: Duration = seconds(60);
 pub const PROBE_PERIOD: Duration = seconds(2);
 /// The failed probes in a row after which a pod is unready.
 pub const FAILURE_THRESHOLD: u32 = 2;
+/// How long Kubernetes takes to mark the pods of a node that is cut off.
+pub const NODE_GRACE: Duration = seconds(40);
 
 pub const fn seconds(count: u64) -> Duration {
     Duration::from_secs(count)

@@ -1,6 +1,6 @@
 //! One of a scenario's two workloads, with its namespace, its played pods and its world.
 
-use std::collections::HashSet;
+use std::{collections::HashSet, ops::Range};
 
 use anyhow::Result;
 use kube::{ResourceExt, api::DynamicObject};
@@ -10,13 +10,14 @@ use crate::{
     api::Namespace,
     container::SYNC,
     feed::News,
+    guests,
     history::{Moment, Status, Timeline},
     manifests::{self, APP, LOGIN, Version},
     pod::Pod,
-    scenario::{Content, Delivery, Scenario},
+    scenario::{Content, Delivery, Guest, Scenario},
     server::{self, Server},
     site::Site,
-    time::{self, KUBELET_DELAY},
+    time::{self, KUBELET_DELAY, Time},
     world::World,
 };
 
@@ -27,6 +28,10 @@ pub struct Twin<'a> {
     pub world: World,
     /// The oldest pod is the first.
     pub pods: Vec<Pod>,
+    /// The pods of other controllers.
+    guests: Vec<Pod>,
+    /// A node that is cut off, and for which time.
+    pub node_outage: Option<(&'static str, Range<Time>)>,
     /// How many pods the cluster has room for.
     pub room: usize,
     pub lost_node: Option<String>,
@@ -72,6 +77,8 @@ impl<'a> Twin<'a> {
             namespace,
             world: World::default(),
             pods: Vec::new(),
+            guests: Vec::new(),
+            node_outage: None,
             room: usize::MAX,
             lost_node: None,
             is_protected: false,
@@ -118,6 +125,12 @@ impl<'a> Twin<'a> {
             workload["spec"]["template"]["metadata"]["annotations"][RESTARTED_AT] = json!(time);
         }
         workload
+    }
+
+    /// Starts one pod of this version under another controller.
+    pub async fn start_guest(&self, guest: Guest, version: Version) -> Result<()> {
+        let template = self.manifest(version)["spec"]["template"].take();
+        guests::start(&self.namespace, guest, template).await
     }
 
     pub async fn replace(&self, version: Version) -> Result<()> {
@@ -200,7 +213,7 @@ impl<'a> Twin<'a> {
             self.namespace.delete(&path, &Value::Null).await?;
         }
         if self.scenario.config.is_some() {
-            for pod in &mut self.pods {
+            for pod in self.pods.iter_mut().chain(&mut self.guests) {
                 pod.refresh_at.get_or_insert(time::now() + KUBELET_DELAY);
             }
         } else if self.scenario.application.reloads {
@@ -229,6 +242,7 @@ impl<'a> Twin<'a> {
                 News::PodGone(object) => {
                     let uid = object.metadata.uid.unwrap_or_default();
                     self.pods.retain(|pod| pod.uid != uid);
+                    self.guests.retain(|pod| pod.uid != uid);
                 }
                 News::Config(config) if config.name_any().ends_with(server::NAME) => {}
                 News::Config(mut config) => self.status = config.data["status"].take(),
@@ -244,7 +258,7 @@ impl<'a> Twin<'a> {
             (self.pods.iter().find(is_running)).map_or_else(String::new, |pod| pod.uid.clone());
         let ready = self.pods.iter().filter(|pod| pod.container.is_ready);
         self.world.has_formed |= ready.count() >= self.scenario.workload.replicas;
-        for pod in &mut self.pods {
+        for pod in self.pods.iter_mut().chain(&mut self.guests) {
             pod.start_sidecar(&self.namespace, &self.site.api_server)
                 .await?;
             pod.advance(&self.namespace, self.scenario, &mut self.world)
@@ -255,9 +269,10 @@ impl<'a> Twin<'a> {
         self.timeline.record(Moment {
             at: time::now(),
             pods: present.map(Pod::view).collect(),
+            guests: self.guests.iter().map(Pod::view).collect(),
             status: Status::read(&self.status),
         });
-        for pod in &mut self.pods {
+        for pod in self.pods.iter_mut().chain(&mut self.guests) {
             pod.report(&self.namespace).await?;
         }
         self.pods.retain(|pod| !pod.is_gone);
@@ -270,6 +285,7 @@ impl<'a> Twin<'a> {
             Some(server) if object.name_any().starts_with(server::NAME) => {
                 (&mut server.pods, &server.scenario)
             }
+            _ if object.labels().contains_key(guests::LABEL) => (&mut self.guests, self.scenario),
             _ => (&mut self.pods, self.scenario),
         };
         if self.known_pods.insert(uid.clone()) {
@@ -290,12 +306,17 @@ impl<'a> Twin<'a> {
         let is_waiting = |pod: &&mut Pod| {
             pod.placed_at.is_none() && pod.deleted_at.is_none() && !pod.is_shut_out
         };
-        for pod in self.pods.iter_mut().filter(is_waiting).take(free) {
+        let all = self.pods.iter_mut().chain(&mut self.guests);
+        for pod in all.filter(is_waiting).take(free) {
             pod.bind(&self.namespace).await?;
         }
         for pod in &mut self.pods {
             if self.lost_node.as_ref() == Some(&pod.node) {
                 pod.lost_at.get_or_insert_with(time::now);
+            }
+            if let Some((_, outage)) = (self.node_outage.iter()).find(|(node, _)| *node == pod.node)
+            {
+                pod.follow_outage(outage);
             }
         }
         Ok(())

@@ -22,6 +22,7 @@ pub const RECOVERY: Duration = seconds(42);
 #[derive(Default)]
 pub struct World {
     pub database_back_at: Time,
+    pub node_back_at: Time,
     /// The database refuses older passwords.
     pub oldest_password: u32,
     /// From when the database accepts each password after the first.
@@ -76,7 +77,7 @@ impl World {
     /// Returns when the last trouble ends that ends by itself.
     pub fn calm_at(&self) -> Time {
         let acceptances = self.accepted_from.iter().copied();
-        acceptances.fold(self.database_back_at, Time::max)
+        acceptances.fold(self.database_back_at.max(self.node_back_at), Time::max)
     }
 
     pub fn behaviour(&self, application: &Application, run: &Run, now: Time) -> Behaviour {

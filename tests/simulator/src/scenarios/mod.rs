@@ -8,6 +8,7 @@ mod config;
 mod counters;
 mod deploys;
 mod locks;
+mod nodes;
 mod outages;
 mod protection;
 mod queues;
@@ -15,13 +16,14 @@ mod registers;
 mod rollouts;
 mod sharing;
 mod stamps;
+mod starts;
 mod workloads;
 
 use crate::world::World;
 
 type Scenario = (&'static str, fn(&mut World));
 
-pub const ALL: [Scenario; 13] = [
+pub const ALL: [Scenario; 15] = [
     ("rollouts", rollouts::run),
     ("workloads", workloads::run),
     ("locks", locks::run),
@@ -35,17 +37,22 @@ pub const ALL: [Scenario; 13] = [
     ("verdicts", applications::verdicts::run),
     ("sharing", sharing::run),
     ("deploys", deploys::run),
+    ("starts", starts::run),
+    ("nodes", nodes::run),
 ];
 
 /// Returns the scenario of a seed. Rollouts have the most states, and so get the most seeds. The
 /// last 100 of each thousand are for verdicts and protected workloads, whose histories are long.
-/// Shared configs have the 50 before the middle, and deploys have the 100 from 800 on.
+/// Shared configs have the 50 before the middle, and deploys have the 100 from 800 on. Starts have
+/// the 50 from 750 on, and lost nodes those from 650 on.
 pub fn of(seed: u64) -> Scenario {
     const TURNS: [usize; 20] = [0, 1, 2, 0, 3, 0, 4, 5, 8, 6, 7, 1, 2, 0, 3, 0, 1, 5, 0, 2];
     match seed % 1000 {
         950.. => ALL[9],
         900.. => ALL[10],
         800.. => ALL[12],
+        750..800 => ALL[13],
+        650..700 => ALL[14],
         450..500 => ALL[11],
         _ => ALL[TURNS[(seed % 20) as usize]],
     }

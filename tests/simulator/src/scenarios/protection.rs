@@ -2,7 +2,7 @@
 //! known exactly, and then anything, under faults.
 
 pub mod controller;
-mod kubelet;
+pub mod kubelet;
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -93,7 +93,7 @@ const STORIES: [fn(&mut Team, &mut World); 7] = [
 ];
 
 /// Changes both sources, and returns the new settings.
-fn edit(world: &mut World, quality: &str) -> Value {
+pub fn edit(world: &mut World, quality: &str) -> Value {
     let number = world.trace.writes.len();
     let settings = json!({"quality": quality, "edit": number.to_string()});
     world
@@ -106,14 +106,14 @@ fn edit(world: &mut World, quality: &str) -> Value {
     settings
 }
 
-fn container(image: &str) -> Value {
+pub fn container(image: &str) -> Value {
     json!({"name": "app", "image": image, "readinessProbe": {"periodSeconds": 1},
            "envFrom": [{"configMapRef": {"name": "web"}}, {"secretRef": {"name": "web"}}]})
 }
 
 /// The settings that a pod runs with. One without copies has read the ConfigMap when it started,
 /// and nothing replaces it for a change that was taken back before it got there.
-fn settings_of(world: &World, pod: &Value) -> Value {
+pub fn settings_of(world: &World, pod: &Value) -> Value {
     let has_restarted = pod["status"]["containerStatuses"][0]["restartCount"].as_i64() > Some(0);
     if annotation(pod, names::COPIES).is_some() || has_restarted {
         return sources(world, pod)[0].clone();

@@ -116,6 +116,12 @@ fn the_first_seeds_of_deploys_keep_all_promises() {
 }
 
 #[test]
+fn the_first_seeds_of_starts_and_of_lost_nodes_keep_all_promises() {
+    assert!(simulate("--from 750 --seeds 20").contains("starts"));
+    assert!(simulate("--from 650 --seeds 15").contains("fault: node lost"));
+}
+
+#[test]
 fn a_leader_that_has_missed_a_pin_undoes_no_password() {
     assert!(simulate("--from 2480 --seeds 1").contains("0 with violations"));
 }

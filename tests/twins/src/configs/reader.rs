@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use quorate_sidecar::hooks::HookError;
+use tempfile::TempDir;
 
 use super::sidecar::Sidecar;
 use crate::{
@@ -24,14 +25,15 @@ enum Supply {
     Volumes {
         call_at: Option<Time>,
     },
-    UnstartedSidecar,
+    /// With the folder that an earlier sidecar has left.
+    UnstartedSidecar(Option<TempDir>),
     Sidecar(Sidecar),
 }
 
 impl Reader {
     pub const fn new(reload: Reload, has_sidecar: bool) -> Self {
         let supply = if has_sidecar {
-            Supply::UnstartedSidecar
+            Supply::UnstartedSidecar(None)
         } else {
             Supply::Volumes { call_at: None }
         };
@@ -51,7 +53,22 @@ impl Reader {
     }
 
     pub const fn awaits_sidecar(&self) -> bool {
-        matches!(self.supply, Supply::UnstartedSidecar)
+        matches!(self.supply, Supply::UnstartedSidecar(_))
+    }
+
+    /// Ends the sidecar, and keeps its files.
+    pub fn stop_sidecar(&mut self) {
+        self.supply = match std::mem::replace(&mut self.supply, Supply::UnstartedSidecar(None)) {
+            Supply::Sidecar(sidecar) => Supply::UnstartedSidecar(Some(sidecar.directory)),
+            other => other,
+        };
+    }
+
+    pub const fn take_directory(&mut self) -> Option<TempDir> {
+        match &mut self.supply {
+            Supply::UnstartedSidecar(directory) => directory.take(),
+            _ => None,
+        }
     }
 
     pub fn attach(&mut self, sidecar: Sidecar) {

@@ -35,7 +35,7 @@ pub type Call = oneshot::Sender<Result<(), HookError>>;
 pub struct Sidecar {
     tasks: JoinSet<()>,
     calls: mpsc::UnboundedReceiver<Call>,
-    directory: TempDir,
+    pub directory: TempDir,
 }
 
 impl Sidecar {
@@ -44,7 +44,7 @@ impl Sidecar {
         namespace: &Namespace,
         api_server: &kube::Config,
         pod: &Pod,
-        reload: Reload,
+        (reload, directory): (Reload, Option<TempDir>),
     ) -> Result<Option<Self>> {
         let Some(token) = token(namespace, pod).await? else {
             return Ok(None);
@@ -54,7 +54,7 @@ impl Sidecar {
             token: Some(token.into()),
             ..AuthInfo::default()
         };
-        let directory = tempfile::tempdir()?;
+        let directory = directory.map_or_else(tempfile::tempdir, Ok)?;
         let mut options = Options::try_parse_from([
             manifests::SIDECAR.to_owned(),
             format!("--config={APP}"),
@@ -66,6 +66,7 @@ impl Sidecar {
         ])?;
         options.watches_files = reload == Reload::Watch;
         options.template.clone_from(&pod.template);
+        options.job.clone_from(&pod.job);
         let mut shared = Shared::new(options, Arc::new(Boottime));
         let (caller, calls) = mpsc::unbounded_channel();
         if reload != Reload::Watch {

@@ -1,4 +1,4 @@
-//! What the highest seeds draw: a deploy that changes the image and a config together.
+//! What higher seeds draw: a deploy that changes the image and a config together.
 
 use super::{
     Dice,

@@ -3,7 +3,9 @@
 mod configs;
 mod deploys;
 pub mod halts;
+mod nodes;
 mod releases;
+mod starts;
 mod trials;
 
 use quorate_coordination::Random;
@@ -48,6 +50,12 @@ fn only_if(is_possible: bool, weight: u64) -> u64 {
 }
 
 pub fn scenario(seed: u64) -> Scenario {
+    if seed >= nodes::FIRST_SEED {
+        return nodes::scenario(&Dice(Random::from_seed(&format!("nodes {seed}"))), seed);
+    }
+    if seed >= starts::FIRST_SEED {
+        return starts::scenario(&Dice(Random::from_seed(&format!("starts {seed}"))), seed);
+    }
     if seed >= deploys::FIRST_SEED {
         return deploys::scenario(&Dice(Random::from_seed(&format!("deploys {seed}"))), seed);
     }

@@ -105,7 +105,7 @@ fn takes_last_pod(scenario: &Scenario, history: &History) -> bool {
 fn judge_ending(config: Config, history: &History, ending: &Ending) -> Option<Violation> {
     let mut earlier = (history.occurrences.iter()).filter(|earlier| earlier.at < ending.at);
     let has_cause = earlier.any(|earlier| match earlier.event {
-        Event::BadChange(_) | Event::Outage { .. } | Event::Revocation => true,
+        Event::BadChange(_) | Event::Outage { .. } | Event::Revocation | Event::Abort => true,
         Event::Deploy(deploy) => deploy.flaw.is_some() || deploy.keys == KeyChange::Renamed,
         _ => false,
     });

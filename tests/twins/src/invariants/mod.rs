@@ -5,6 +5,7 @@ mod configs;
 mod endings;
 mod releases;
 mod sources;
+mod starts;
 #[cfg(test)]
 pub mod tests;
 
@@ -84,6 +85,9 @@ pub enum Violation {
     ReleaseLost,
     /// A new pod has crashed for lack of the settings that came with it.
     ReleaseStartsOnOldFiles,
+    /// The config is ready and has no warning, although a program has started on older settings
+    /// than its twin.
+    SilentOlderStart,
     /// A config's newest password has become valid, and has not reached all pods.
     PasswordLost,
     /// The bad settings of a Canary were on several pods at once.
@@ -134,6 +138,7 @@ impl Violation {
             Self::GreenWithoutPods
             | Self::GreenOverBadRelease
             | Self::GreenOverBrokenService
+            | Self::SilentOlderStart
             | Self::RolledBackOverRejectedContent => Invariant::Status,
             Self::NeedlessRestart | Self::TooManyPods => Invariant::Restarts,
             Self::GoodReleaseHalted | Self::HaltServesLess => Invariant::Halts,
@@ -150,6 +155,7 @@ pub fn violations(scenario: &Scenario, history: &History) -> Vec<Violation> {
     found.extend(sources::too_many_pods(scenario, history));
     if let Some(config) = scenario.config {
         found.extend(configs::violations(scenario, config, history));
+        found.extend(starts::violations(scenario, history));
         return found;
     }
     found.extend(endings::violations(scenario, history));

@@ -11,7 +11,7 @@ pub fn is_rotation_due(occurrences: &[Occurrence], protected: &Timeline) -> bool
     let may_delay = |occurrence: &Occurrence| {
         matches!(
             occurrence.event,
-            Event::Outage { .. } | Event::FullCluster | Event::NodeLoss
+            Event::Outage { .. } | Event::FullCluster | Event::NodeLoss | Event::NodeOutage { .. }
         )
     };
     let last = (occurrences.iter()).rfind(|occurrence| occurrence.event != Event::Revocation);

@@ -46,6 +46,7 @@ pub fn moment(second: u64, pods: &[(Activity, Content)], reason: &str) -> Moment
         seen_at: seconds(0),
         activity: *activity,
         content: Some(*content),
+        started_on: Some(content.settings),
         crashes: if *activity == Crashed { 2 } else { 0 },
         image: "app:0".into(),
         defect: None,
@@ -54,6 +55,7 @@ pub fn moment(second: u64, pods: &[(Activity, Content)], reason: &str) -> Moment
     Moment {
         at: seconds(second),
         pods: pods.collect(),
+        guests: Vec::new(),
         status: status(reason),
     }
 }

@@ -43,7 +43,9 @@ pub fn injected_pod(image: &str, key: &str, has_hook: bool) -> Value {
     }
     pod["spec"]["nodeName"] = "node".into();
     pod["spec"]["containers"][0]["image"] = image.into();
-    pod["spec"]["initContainers"] = json!([{"name": "quorate-sidecar", "restartPolicy": "Always"}]);
+    pod["spec"]["initContainers"] = json!([{
+        "name": "quorate-sidecar", "restartPolicy": "Always", "startupProbe": {"periodSeconds": 1},
+    }]);
     pod
 }
 
@@ -192,7 +194,8 @@ impl Container {
 pub fn start(world: &mut World) {
     let mut containers = BTreeMap::<String, Container>::new();
     world.control(move |world| {
-        let pods = world.list("Pod");
+        let mut pods = world.list("Pod");
+        pods.retain(|pod| !world.is_out_of_reach(pod));
         let mut known = pods
             .iter()
             .filter_map(|pod| containers.get(meta(pod, "name")));

@@ -56,6 +56,13 @@ pub fn version(pod: &Value) -> &str {
         .unwrap()
 }
 
+/// Returns the pods that these controllers have made.
+pub fn own_pods(world: &World) -> Vec<Arc<Value>> {
+    let mut pods = world.list("Pod");
+    pods.retain(|pod| pod["metadata"]["labels"]["controller-revision-hash"].is_string());
+    pods
+}
+
 pub struct Controller {
     shape: Shape,
     delivery: Delivery,
@@ -94,7 +101,7 @@ impl Controller {
                 self.sync_replica_sets(world);
             }
         }
-        let pods = world.list("Pod");
+        let pods = own_pods(world);
         let ready = pods.iter().filter(|pod| is_ready(pod)).count();
         let mut status = json!({
             "observedGeneration": workload["metadata"]["generation"], "replicas": pods.len(),
@@ -132,7 +139,7 @@ impl Controller {
     }
 
     fn update_in_order(&mut self, world: &mut World, current: &str, replicas: usize) {
-        let all = world.list("Pod");
+        let all = own_pods(world);
         let member = |ordinal| {
             let mut pods = all.iter();
             pods.find(|pod| meta(pod, "name").ends_with(&format!("-{ordinal}")))
@@ -161,7 +168,7 @@ impl Controller {
     }
 
     fn scale(&mut self, world: &World, current: &str, replicas: usize) {
-        let pods = world.list("Pod");
+        let pods = own_pods(world);
         let ready = |name: &str| {
             pods.iter()
                 .filter(|pod| version(pod) == name && is_ready(pod))
@@ -198,7 +205,7 @@ impl Controller {
     fn sync_replica_sets(&mut self, world: &mut World) {
         let mut lacking = None;
         for (name, (_, wanted)) in &self.versions {
-            let mut pods = world.list("Pod");
+            let mut pods = own_pods(world);
             pods.retain(|pod| version(pod) == name);
             pods.sort_by_key(|pod| !is_ready(pod));
             for pod in pods.iter().skip(*wanted) {
@@ -217,7 +224,12 @@ impl Controller {
         pod["metadata"]["labels"]["controller-revision-hash"] = version.into();
         pod["metadata"]["ownerReferences"] = json!([owner]);
         self.created += 1;
+        world.schedule(&mut pod);
         if self.delivery == Delivery::Sidecar {
+            if self.shape != Shape::StatefulSet {
+                let hash = version.trim_start_matches("web-");
+                pod["metadata"]["labels"]["pod-template-hash"] = hash.into();
+            }
             world.api("Pod").apply(&name, pod);
             return world
                 .api("Pod")

@@ -44,6 +44,9 @@ pub fn start(world: &mut World) {
     let mut containers = BTreeMap::<String, Container>::new();
     world.control(move |world| {
         for pod in world.list("Pod") {
+            if world.is_out_of_reach(&pod) {
+                continue;
+            }
             let container = containers.entry(meta(&pod, "uid").to_owned()).or_default();
             if container.advance(world, &pod) {
                 world
