@@ -1,6 +1,7 @@
 # A part of a Flux Kustomization: docs/guides/argo-cd-and-flux.md. The expressions replace the
 # built-in checks of these kinds, and differ from them only by the condition quorate.io/Accepted.
 spec:
+  wait: true    # without it, Flux evaluates no health check
   healthCheckExprs:
   - apiVersion: apps/v1
     kind: Deployment

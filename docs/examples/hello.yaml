@@ -17,6 +17,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: hello
+  annotations: {quorate.io/protect: releases}   # stops a bad new image at its first pod
 spec:
   replicas: 3
   selector: {matchLabels: {app: hello}}

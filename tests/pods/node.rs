@@ -4,8 +4,10 @@
 mod limits;
 mod logs;
 mod migration;
+mod nodes;
 mod releases;
 mod sharing;
+mod starts;
 mod startup;
 mod trial_pod;
 mod verdicts;

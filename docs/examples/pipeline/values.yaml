@@ -11,5 +11,8 @@ config: |
 stepBakeTime: 30s
 # Mounts the ConfigMap without Quorate, for comparison.
 plain: false
-# The annotations of the Deployment.
-annotations: {}
+# The annotations of the Deployment, unless it is plain. The first stops a bad release at its first
+# pod.
+annotations:
+  quorate.io/protect: releases
+  quorate.io/bake-time: 30s

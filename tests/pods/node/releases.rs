@@ -151,7 +151,7 @@ async fn a_release_arrives_with_its_config_and_a_bad_one_fails() {
     let Some(cluster) = cluster().await else {
         return;
     };
-    let release = Release::install(&cluster, json!({})).await;
+    let release = Release::install(&cluster, json!({"annotations": null})).await;
     release.a_renamed_key_arrives().await;
     release.a_bad_value_is_rolled_back().await;
     release.app.close(&cluster);
@@ -163,9 +163,12 @@ async fn each_deploy_ends_as_with_a_plain_chart() {
     let Some(cluster) = cluster().await else {
         return;
     };
-    let protected =
-        json!({"annotations": {"quorate.io/protect": "releases", "quorate.io/bake-time": "10s"}});
-    for values in [protected, json!({}), json!({"plain": true})] {
+    let protected = json!({"annotations": {"quorate.io/bake-time": "10s"}});
+    for values in [
+        protected,
+        json!({"annotations": null}),
+        json!({"plain": true}),
+    ] {
         let release = Release::install(&cluster, values).await;
         release.a_renamed_key_arrives().await;
         release.a_rollback_restores_both("1").await;

@@ -7,7 +7,9 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: {{ .Release.Name }}
+  {{- if not .Values.plain }}
   annotations: {{ toJson .Values.annotations }}
+  {{- end }}
 spec:
   replicas: {{ .Values.replicas }}
   strategy: {type: {{ .Values.strategy }}}
