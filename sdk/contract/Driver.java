@@ -9,6 +9,8 @@ import io.quorate.client.QuorateClient;
 import io.quorate.client.QuorateException;
 import io.quorate.client.RetryException;
 import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -71,6 +73,7 @@ final class Driver {
         CLIENT.lock(name).minHold(Duration.ofHours(1)).acquire(Duration.ZERO).close();
         say("result", "ran");
       }
+      case "serve" -> serve(name, Path.of(value));
       case "nest" -> nest(name, List.of(value.split(",")));
       case "contend" -> contend(name);
       case "add" -> say("result", (value.isEmpty() ? counter : counter.once(value)).add(1));
@@ -107,6 +110,18 @@ final class Driver {
     } finally {
       say("stopped");
     }
+  }
+
+  /** Runs a job until the file exists, and lives on afterwards. */
+  private static void serve(String name, Path file) throws InterruptedException {
+    try (HeldLock lock = CLIENT.lock(name).ttl(Duration.ofHours(1)).acquire()) {
+      say("began");
+      while (!Files.exists(file)) {
+        Thread.sleep(50);
+      }
+    }
+    say("result", "closed");
+    STOP.await();
   }
 
   /** Takes the lock in each mode, within the block of the mode before. */

@@ -9,6 +9,7 @@ import sys
 import threading
 import time
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 import quorate
@@ -84,6 +85,13 @@ def await_writer() -> None:
         time.sleep(0.2)
 
 
+def await_file() -> None:
+    """The test ends a job by creating the file VALUE."""
+    say("began")
+    while not Path(VALUE).exists():
+        time.sleep(0.05)
+
+
 def nest(modes: list[str]) -> None:
     """Takes the lock in each mode, within the block of the mode before."""
     if not modes:
@@ -111,6 +119,11 @@ def perform() -> None:
             with client.lock(NAME, wait=0, min_hold=3600):
                 pass
             say("result", "ran")
+        case "serve":
+            with client.lock(NAME, ttl=3600):
+                await_file()
+            say("result", "closed")
+            stop.wait()
         case "contend":
             client.counter(NAME).get()  # the client is in use before it is shared
             fork = multiprocessing.get_context("fork").Process
@@ -188,6 +201,11 @@ async def perform_async() -> None:
             async with aio.lock(NAME, wait=0, min_hold=3600):
                 pass
             say("result", "ran")
+        case "serve":
+            async with aio.lock(NAME, ttl=3600):
+                await_file()
+            say("result", "closed")
+            await asyncio.Event().wait()
         case "contend":
             await asyncio.gather(*(increment_async() for _ in range(WORKERS)))
         case "add":

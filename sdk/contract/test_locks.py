@@ -2,7 +2,7 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-from world import DEADLINE, FOLDER, MODELS, Case, apply, needs_cluster
+from world import DEADLINE, FOLDER, MODELS, Case, Program, apply, needs_cluster, until
 
 # Go's work gets no thread of its own, so the client cannot tell who waits.
 NESTING = ("main", "asyncio", "java")
@@ -61,3 +61,30 @@ class Locks(Case):
             program.process.terminate()
             self.assertEqual(program.wait(), 0, program)
         self.assertIn("lease", other.call("POST", "locks/restarted"))
+
+    @needs_cluster
+    def test_a_release_is_repeated_after_a_restart_of_the_sidecar(self) -> None:
+        pod, other = self.sidecar(f"unix:{FOLDER}/absent.sock"), self.sidecar()
+        end = FOLDER / "end-of-jobs"
+
+        def start(group: str) -> list[Program]:
+            return [self.drive(pod.url, one, "serve", f"{group}-{one}", str(end)) for one in MODELS]
+
+        def held(group: str) -> list[str]:
+            return [one for one in MODELS if other.call("GET", f"locks/{group}-{one}")["holders"]]
+
+        staying, leaving = start("staying"), start("leaving")
+        for program in staying + leaving:
+            program.expect("began")
+        pod.kill()
+        end.touch()
+        # With a TTL of an hour, a block or an exit that waited for the release would never end.
+        for program in staying + leaving:
+            self.assertEqual(program.expect("result|error"), ["closed"], program)
+        for program in leaving:
+            program.process.terminate()
+            self.assertEqual(program.wait(), 0, program)
+        self.assertEqual(held("staying"), list(MODELS))
+        self.sidecar(pod.api)
+        until(lambda: not held("staying"), staying)
+        self.assertEqual(held("leaving"), list(MODELS))

@@ -23,6 +23,9 @@ class Player(BaseHTTPRequestHandler):
 
     def play(self) -> None:
         body = json.loads(self.rfile.read(int(self.headers.get("Content-Length", 0))) or "{}")
+        if self.path.endswith("/hold"):  # only Python asks for it, and can do without
+            self.send_error(404)
+            return
         self.server.requests.append((self.path, self.headers["Idempotency-Key"], body))
         if (answer := next(self.server.answers, NO_ANSWER)) is NO_ANSWER:
             return
@@ -36,6 +39,9 @@ class Player(BaseHTTPRequestHandler):
         with suppress(ConnectionError):  # a client need not read a file of another revision
             self.end_headers()
             self.wfile.write(answer.encode())
+
+    def log_message(self, *_: object) -> None:
+        pass
 
     do_GET = do_POST = do_PUT = do_DELETE = play
 
@@ -76,6 +82,17 @@ class Races(Case):
         answers = [{"lease": "secret", "token": 1, "validFor": 1}, problem(404, "unknown")]
         for program, _ in self.play(answers, "hold", "a"):
             self.assertEqual(program.expect("began|error"), ["gone"])
+            self.assertNotIn("secret", program.log.read_text())
+
+    def test_a_release_is_repeated_until_it_has_a_definite_answer(self) -> None:
+        granted = {"lease": "secret", "token": 1, "validFor": 3600}
+        outage = [NO_ANSWER, problem(503, "unavailable"), problem(502, "rejected")]
+        answers = [granted, *outage, problem(400, "invalid")]
+        # The folder exists, so the job ends at once.
+        for program, requests in list(self.play(answers, "serve", "a", str(FOLDER))):
+            program.expect(".*left to expire")
+            self.assertEqual(program.said("result"), ["closed"])
+            self.assertEqual([path for path, _, _ in requests[1:]], ["/v1/locks/a/secret"] * 4)
             self.assertNotIn("secret", program.log.read_text())
 
     def test_a_failure_delays_its_message(self) -> None:

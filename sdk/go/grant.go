@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// What is not released by then expires.
+// How long the caller waits for a release.
 const releaseLimit = 5 * time.Second
 
 var (
@@ -25,6 +25,8 @@ type grant struct {
 	renewal, release  request
 	// The release for an older sidecar, if that differs.
 	oldRelease *request
+	// How long a failed release is repeated in the background, if above zero.
+	repetition time.Duration
 	// How long work may take, if above zero.
 	limit                time.Duration
 	deadline             atomic.Pointer[time.Time]
@@ -120,13 +122,32 @@ func (g *grant) run(ctx context.Context, work func(context.Context) error) (loss
 	return context.Cause(renewing), err
 }
 
+// giveBack returns after the first attempt to release the grant. A sidecar that is restarting does
+// not get that attempt, and a lock would then stay taken for twice its TTL. So the release goes on
+// in the background.
 func (g *grant) giveBack() {
+	err := g.sendRelease()
+	if isTransient(err) && g.repetition > 0 {
+		slog.Warn("quorate: not released yet", "what", g.what, "error", err)
+		end := time.Now().Add(g.repetition)
+		go func() { g.leaveToExpire(repeat(context.Background(), true, end, g.sendRelease)) }()
+		return
+	}
+	g.leaveToExpire(err)
+}
+
+func (g *grant) sendRelease() error {
 	ctx, cancel := context.WithTimeout(context.Background(), releaseLimit)
 	defer cancel()
 	err := g.client.call(ctx, g.release, nil)
 	if isKind(err, "invalid") && g.oldRelease != nil {
 		err = g.client.call(ctx, *g.oldRelease, nil)
 	}
+	return err
+}
+
+// leaveToExpire logs a failed release, unless it shows that the grant has ended already.
+func (g *grant) leaveToExpire(err error) {
 	if err != nil && !isKind(err, "gone") && !isKind(err, "unknown") {
 		slog.Warn("quorate: left to expire", "what", g.what, "error", err)
 	}

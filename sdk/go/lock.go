@@ -13,6 +13,8 @@ import (
 const (
 	defaultTTL  = 15 * time.Second
 	longestWait = 300 * time.Second
+	// An outage can keep even a lock with a short TTL from expiring.
+	shortestRepetition = time.Minute
 )
 
 // Lock is a held lock.
@@ -144,6 +146,7 @@ func (c *claim) attempt(ctx context.Context, wait time.Duration) (*grant, Lock, 
 		longestPause: time.Second,
 		renewal:      newRequest(http.MethodPut, lease...),
 		release:      newRequest(http.MethodDelete, lease...),
+		repetition:   max(2*c.ttl, shortestRepetition),
 	}
 	held.promise(asked, granted.ValidFor)
 	return held, granted.Lock, held.confirm(ctx)

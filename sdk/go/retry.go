@@ -64,6 +64,11 @@ func (c *Client) retry(ctx context.Context, idempotent bool, attempt func() erro
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	return repeat(ctx, idempotent, end, attempt)
+}
+
+// repeat is like retry, but goes on until end, and needs no place among the client's operations.
+func repeat(ctx context.Context, idempotent bool, end time.Time, attempt func() error) error {
 	var pauses backoff
 	var uncertain error
 	for {

@@ -13,7 +13,7 @@ from ._http import Request, Sidecar, log
 # The share of the TTL that work has for stopping.
 GRACE = 0.2
 SHORTEST_PAUSE = 0.05
-# What is not released by then expires.
+# How long the caller waits for a release.
 RELEASE_LIMIT = 5.0
 OVERTIME = "its work has taken longer than the timeout"
 
@@ -175,5 +175,8 @@ class Grant:
         try:
             self._send_release(replace(self._terms.release, limit=RELEASE_LIMIT))
         except Error as error:
-            if error.kind not in ("gone", "unknown"):
-                log.warning("%s is left to expire: %s", self._terms.what, error)
+            self._leave_to_expire(error)
+
+    def _leave_to_expire(self, error: Error) -> None:
+        if error.kind not in ("gone", "unknown"):
+            log.warning("%s is left to expire: %s", self._terms.what, error)

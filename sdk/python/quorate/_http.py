@@ -211,9 +211,15 @@ class Backoff:
             raise Stopped
 
 
-def retry(attempt: Callable[[], T], *, idempotent: bool, stop: Event | None = None) -> T:
+def retry(
+    attempt: Callable[[], T],
+    *,
+    idempotent: bool,
+    stop: Event | None = None,
+    limit: float | None = None,
+) -> T:
     """Repeats an operation while that cannot make it happen twice."""
-    end, backoff = monotonic() + RETRY_LIMIT, Backoff(stop)
+    end, backoff = monotonic() + (limit or RETRY_LIMIT), Backoff(stop)
     uncertain: Error | None = None
     while True:
         try:

@@ -3,19 +3,21 @@
 from contextlib import suppress
 from dataclasses import dataclass
 from math import inf
-from threading import Event
+from threading import Event, Thread
 from time import monotonic
 from typing import Any
 
 from ._errors import Busy, Error, Lost, Stopped, Unavailable, Uncertain
 from ._grant import Grant, Terms
 from ._heartbeats import Heartbeats
-from ._http import CALL_LIMIT, Backoff, Request, Sidecar, path_of
+from ._http import CALL_LIMIT, Backoff, Request, Sidecar, log, path_of, retry
 
 DEFAULT_TTL = 15.0
 LONGEST_WAIT = 300.0
 # A renewal does not reach the API server, and frequent ones notice a revoked lock early.
 LONGEST_PAUSE = 1.0
+# An outage can keep even a lock with a short TTL from expiring.
+SHORTEST_REPETITION = 60.0
 
 
 class Lock(Grant):
@@ -41,6 +43,27 @@ class Lock(Grant):
                 self._beats = beats
                 if self._ended.is_set():
                     beats.close()
+
+    def _send_release(self, request: Request) -> None:
+        """Repeats a failed release in the background, where no caller or exit waits for it.
+
+        A sidecar that is restarting does not get the release, and the lock would then stay taken
+        for twice its TTL.
+        """
+        try:
+            super()._send_release(request)
+        except (Unavailable, Uncertain) as error:
+            log.warning("%s is not released yet: %s", self._terms.what, error)
+            # An interpreter that is ending starts no more threads.
+            with suppress(RuntimeError):
+                Thread(target=self._repeat_release, args=[request], daemon=True).start()
+
+    def _repeat_release(self, request: Request) -> None:
+        limit = max(2 * self._terms.ttl, SHORTEST_REPETITION)
+        try:
+            retry(lambda: self._terms.sidecar.call(request), idempotent=True, limit=limit)
+        except Error as error:
+            self._leave_to_expire(error)
 
     def _release(self) -> None:
         try:

@@ -59,6 +59,8 @@ func perform(ctx context.Context, task, name, value string) error {
 	case "once":
 		job := func(context.Context, quorate.Lock) error { return nil }
 		return show("ran", client.WithLock(ctx, name, job, quorate.Wait(0), quorate.MinHold(time.Hour)))
+	case "serve":
+		return serve(ctx, name, value)
 	case "wind-down":
 		return client.WithLock(ctx, name, func(ctx context.Context, lock quorate.Lock) error {
 			return errors.Join(work(ctx, lock), work(context.Background(), lock))
@@ -108,6 +110,22 @@ func perform(ctx context.Context, task, name, value string) error {
 		})
 	}
 	return errors.New("no such task")
+}
+
+// serve runs a job until the file exists, and lives on afterwards.
+func serve(ctx context.Context, name, file string) error {
+	job := func(ctx context.Context, _ quorate.Lock) error {
+		fmt.Println("began")
+		for quorate.Sleep(ctx, 50*time.Millisecond) {
+			if _, err := os.Stat(file); err == nil {
+				break
+			}
+		}
+		return nil
+	}
+	err := show("closed", client.WithLock(ctx, name, job, quorate.TTL(time.Hour)))
+	<-ctx.Done()
+	return err
 }
 
 func contend(ctx context.Context, name string) (err error) {

@@ -79,11 +79,12 @@ record Claim(
     Grant.Terms terms =
         new Grant.Terms("lock " + name, ttl, LONGEST_PAUSE, request.below("PUT", lease));
     Grant grant = new Grant(sidecar, terms, asked, granted.seconds("validFor"));
-    Request release = request.below("DELETE", lease).within(Grant.RELEASE_LIMIT);
+    Request deletion = request.below("DELETE", lease).within(Grant.RELEASE_LIMIT);
+    Release release = new Release(sidecar, deletion, terms);
     try {
       grant.confirm();
     } catch (QuorateException | InterruptedException e) {
-      grant.giveBack(() -> sidecar.call(release));
+      grant.giveBack(release);
       throw e;
     }
     if (interrupts) {
@@ -93,7 +94,7 @@ record Claim(
     return new HeldLock(
         grant,
         granted,
-        () -> sidecar.call(release),
+        release,
         () -> {
           OwnLocks.remove(grant);
           released.run();

@@ -14,7 +14,7 @@ import java.util.concurrent.TimeUnit;
  * interrupts the thread that works under it.
  */
 final class Grant {
-  /** What is not released within this time expires. */
+  /** How long the caller waits for a release. */
   static final double RELEASE_LIMIT = 5;
 
   // The share of the TTL that work has for stopping.
@@ -37,7 +37,15 @@ final class Grant {
   private boolean ownsInterrupt;
 
   /** How a grant is named and renewed. */
-  record Terms(String what, double ttl, double longestPause, Request renewal) {}
+  record Terms(String what, double ttl, double longestPause, Request renewal) {
+    /** Logs a failed release, unless it shows that the grant has ended already. */
+    void leaveToExpire(QuorateException failure) {
+      boolean hasEnded = failure.is("gone") || failure.is("unknown") && !failure.isTransient();
+      if (!hasEnded) {
+        Log.warn(what + " is left to expire: " + failure.getMessage());
+      }
+    }
+  }
 
   /** Counts the promise from the time of the request, since the response may have been delayed. */
   Grant(Sidecar sidecar, Terms terms, double asked, double validFor) {
@@ -190,9 +198,7 @@ final class Grant {
           try {
             release.run();
           } catch (QuorateException e) {
-            if (!e.is("gone") && !(e.is("unknown") && !e.isTransient())) {
-              Log.warn(terms.what() + " is left to expire: " + e.getMessage());
-            }
+            terms.leaveToExpire(e);
           }
         });
   }

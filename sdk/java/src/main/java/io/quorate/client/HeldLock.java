@@ -25,6 +25,7 @@ public final class HeldLock extends Held implements AutoCloseable {
 
   /**
    * Releases the lock, and clears the interrupt that its loss has caused. Further calls do nothing.
+   * If the sidecar cannot be reached, the release is repeated in the background.
    *
    * @throws LostException if the lock has ended before this call
    */

@@ -117,14 +117,15 @@ final class Sidecar {
       throw interrupted();
     }
     try {
-      return repeat(isIdempotent, attempt);
+      return repeat(isIdempotent, RETRY_LIMIT, attempt);
     } finally {
       operations.release();
     }
   }
 
-  private static <T> T repeat(boolean isIdempotent, Supplier<T> attempt) {
-    double end = Time.now() + RETRY_LIMIT;
+  /** Repeats like {@link #retry}, for so many seconds, and without a place among the operations. */
+  static <T> T repeat(boolean isIdempotent, double limit, Supplier<T> attempt) {
+    double end = Time.now() + limit;
     Backoff backoff = new Backoff();
     QuorateException failure = null;
     do {
