@@ -1,15 +1,24 @@
+import io.quorate.client.BusyException;
 import io.quorate.client.HeldLock;
 import io.quorate.client.LostException;
 import io.quorate.client.QuorateClient;
+import io.quorate.client.QuorateException;
 import io.quorate.client.QuorateLockProvider;
+import io.quorate.client.UnavailableException;
+import io.quorate.client.UncertainException;
+import java.io.IOException;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import net.javacrumbs.shedlock.core.DefaultLockingTaskExecutor;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.LockExtender;
+import net.javacrumbs.shedlock.core.LockProvider;
 import net.javacrumbs.shedlock.core.LockingTaskExecutor;
+import net.javacrumbs.shedlock.core.SimpleLock;
 
 /** The programs of test_java.py: SCENE NAME [ARGUMENT…]. */
 final class Scenes {
@@ -21,6 +30,8 @@ final class Scenes {
     String name = arguments[1];
     switch (arguments[0]) {
       case "job" -> job(name, arguments[2], arguments[3], arguments[4]);
+      case "periods" -> periods(name, List.of(arguments).subList(2, arguments.length));
+      case "causes" -> causes(name);
       case "nested-loss" -> nestedLoss(name);
       case "detached" -> detached(name);
       default -> throw new IllegalArgumentException("no such scene");
@@ -32,11 +43,61 @@ final class Scenes {
       throws Throwable {
     LockConfiguration times =
         new LockConfiguration(Instant.now(), name, Duration.parse(atMost), Duration.parse(atLeast));
-    LockingTaskExecutor executor = new DefaultLockingTaskExecutor(new QuorateLockProvider(CLIENT));
+    LockingTaskExecutor executor =
+        new DefaultLockingTaskExecutor(new QuorateLockProvider(CLIENT, "shop"));
     boolean hasRun = executor.executeWithLock(() -> work(kind), times).wasExecuted();
     Driver.say("result", hasRun ? "ran" : "skipped", Thread.interrupted());
     // A service lives on after its job.
     new CountDownLatch(1).await();
+  }
+
+  /**
+   * Starts a job in each of these services while those before still run theirs, and says which have
+   * run. A service is SCOPE:JOB, or only JOB for the provider without a scope.
+   */
+  private static void periods(String count, List<String> services) {
+    for (int period = 0; period < Integer.parseInt(count); period++) {
+      List<Optional<SimpleLock>> locks = services.stream().map(Scenes::startJob).toList();
+      Driver.say("result", locks.stream().map(Optional::isPresent).toList());
+      locks.forEach(lock -> lock.ifPresent(SimpleLock::unlock));
+    }
+  }
+
+  private static Optional<SimpleLock> startJob(String service) {
+    String[] words = service.split(":");
+    LockProvider provider =
+        words.length == 1
+            ? new QuorateLockProvider(CLIENT)
+            : new QuorateLockProvider(CLIENT, words[0]);
+    String job = words[words.length - 1];
+    return provider.lock(
+        new LockConfiguration(Instant.now(), job, Duration.ofMinutes(5), Duration.ZERO));
+  }
+
+  /** Shows the exceptions that a test may create, and those of a sidecar that goes away. */
+  private static void causes(String name) throws InterruptedException {
+    IOException cause = new IOException();
+    List.of(
+            new QuorateException("bounds", "text", cause),
+            new BusyException("text", cause),
+            new LostException("text", cause),
+            new UnavailableException("text", cause),
+            new UncertainException("text", cause),
+            new BusyException("text"))
+        .forEach(e -> Driver.say("made", e.kind(), e.getMessage(), e.getCause() == cause));
+    try (HeldLock lock = CLIENT.lock(name).ttl(Duration.ofSeconds(5)).acquire()) {
+      Driver.say("began");
+      while (sleeps()) {
+        Driver.say("work");
+      }
+    } catch (LostException e) {
+      Driver.say("result", e.kind(), e.getCause().getCause() instanceof IOException);
+    }
+    try {
+      CLIENT.lock(name).tryAcquire();
+    } catch (UnavailableException e) {
+      Driver.say("result", e.kind(), e.getCause() instanceof IOException);
+    }
   }
 
   private static Void work(String kind) {

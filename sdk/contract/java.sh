@@ -1,6 +1,7 @@
 #!/bin/bash
 # Builds the client for Java and its driver, once for each state of their sources. Prints the
-# folder, which has the driver's classes, the client's jar and its libraries.
+# folder, which has the driver's classes, the client's jar and its libraries. The jars of sources and
+# Javadoc are in its subfolder `attached`.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 hack=$here/../../hack
@@ -12,6 +13,8 @@ case ${1:-} in
     cp -r "$client"/{pom.xml,src} "$2/source"
     "$hack/maven.sh" --file "$2/source" -Dmaven.compiler.failOnWarning package \
       org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies "-DoutputDirectory=$2"
+    mkdir "$2/attached"
+    mv "$2"/source/target/*-{sources,javadoc}.jar "$2/attached"
     mv "$2"/source/target/*.jar "$2"
     rm -r "$2/source"
     # A program that does not use ShedLock must run without it.

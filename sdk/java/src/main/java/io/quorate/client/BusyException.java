@@ -4,7 +4,13 @@ package io.quorate.client;
 public final class BusyException extends QuorateException {
   private static final long serialVersionUID = 1;
 
-  BusyException(String detail) {
-    super("lock-busy", detail);
+  /** Creates the exception without a cause. */
+  public BusyException(String message) {
+    this(message, null);
+  }
+
+  /** Creates the exception with a cause, which may be null. */
+  public BusyException(String message, Throwable cause) {
+    super("lock-busy", message, cause);
   }
 }

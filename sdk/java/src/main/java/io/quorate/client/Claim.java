@@ -17,21 +17,22 @@ record Claim(
       return await(sidecar, wait, isCampaign, released);
     }
     if (mode.isExcludedBy(own)) {
-      throw waitsForItself();
+      throw waitsForItself(null);
     }
     try {
       // A second shared claim waits only behind a writer, which waits for the first claim.
       return await(sidecar, mode.isShared() ? ttl : wait, isCampaign, released);
     } catch (BusyException e) {
-      throw waitsForItself();
+      throw waitsForItself(e);
     }
   }
 
-  private BusyException waitsForItself() {
+  private BusyException waitsForItself(Throwable cause) {
     return new BusyException(
         "lock %s: this thread holds it already, and would wait for itself: locks are not reentrant,"
                 .formatted(name)
-            + " so release it first");
+            + " so release it first",
+        cause);
   }
 
   /** Waits for the lock, also across restarts of the sidecar. */

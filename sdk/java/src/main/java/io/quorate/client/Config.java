@@ -46,17 +46,17 @@ public final class Config {
           request,
           (response, connection) -> {
             if (!Sidecar.header(response, "Quorate-Hash").equals(hash)) {
-              throw changed();
+              throw changed(null);
             }
             return Sidecar.body(response);
           });
     } catch (QuorateException e) {
-      throw e.is("unknown") ? changed() : e;
+      throw e.is("unknown") ? changed(e) : e;
     }
   }
 
-  private UnavailableException changed() {
-    return new UnavailableException("config " + name + " changed while it was read");
+  private UnavailableException changed(Throwable cause) {
+    return new UnavailableException("config " + name + " changed while it was read", cause);
   }
 
   /** Returns the name of the config. */

@@ -31,6 +31,8 @@ final class Grant {
   private volatile double deadline;
   private volatile double timeLimit = Time.FOREVER;
   private volatile boolean isCutOff;
+  // Why the last renewal has failed, or null if it has succeeded.
+  private volatile QuorateException failure;
   private String reason;
   private boolean isLost;
   private Thread worker;
@@ -80,7 +82,7 @@ final class Grant {
     try {
       promise(asked + sidecar.call(terms.renewal().within(limit)).seconds("validFor"));
     } catch (QuorateException e) {
-      throw e.is("unknown") && !e.isTransient() ? new LostException(e.getMessage()) : e;
+      throw e.is("unknown") && !e.isTransient() ? new LostException(e.getMessage(), e) : e;
     }
   }
 
@@ -98,11 +100,16 @@ final class Grant {
         try {
           renew(Math.min(left(), Request.CALL_LIMIT));
           isCutOff = false;
+          failure = null;
         } catch (UnavailableException | UncertainException e) {
           isCutOff = true;
+          failure = e;
         }
       }
-    } catch (QuorateException | InterruptedException e) {
+    } catch (QuorateException e) {
+      failure = e;
+      cause = e.getMessage();
+    } catch (InterruptedException e) {
       cause = Objects.toString(e.getMessage(), LATE);
     } finally {
       lose(cause);
@@ -129,7 +136,7 @@ final class Grant {
   }
 
   private LostException loss() {
-    return new LostException(terms.what() + " is not held: " + reason);
+    return new LostException(terms.what() + " is not held: " + reason, isLost ? failure : null);
   }
 
   synchronized void onLost(Runnable callback) {

@@ -4,7 +4,13 @@ package io.quorate.client;
 public final class LostException extends QuorateException {
   private static final long serialVersionUID = 1;
 
-  LostException(String detail) {
-    super("gone", detail);
+  /** Creates the exception without a cause. */
+  public LostException(String message) {
+    this(message, null);
+  }
+
+  /** Creates the exception with a cause, which may be null. */
+  public LostException(String message, Throwable cause) {
+    super("gone", message, cause);
   }
 }

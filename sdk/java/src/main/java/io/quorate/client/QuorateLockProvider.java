@@ -26,16 +26,40 @@ public final class QuorateLockProvider implements ExtensibleLockProvider {
   private static final long LONGEST_TTL = 3600;
 
   private final QuorateClient client;
+  private final String prefix;
 
-  /** Takes locks through this client. */
+  /**
+   * Takes the locks of one scope, which stands for a lock table. Jobs of the same name exclude each
+   * other only if they have the same scope and run in the same namespace. A job's lock is named
+   * {@code SCOPE/JOB}.
+   *
+   * @param scope usually the name of the application
+   * @throws IllegalArgumentException if the scope is blank
+   */
+  public QuorateLockProvider(QuorateClient client, String scope) {
+    if (scope.isBlank()) {
+      throw new IllegalArgumentException(
+          "the scope of a lock provider must not be blank: pass the name of the application");
+    }
+    this.client = Objects.requireNonNull(client);
+    // Otherwise the job c of the scope a/b would have the same lock as the job b/c of the scope a.
+    prefix = scope.replace("%", "%25").replace("/", "%2F") + "/";
+  }
+
+  /**
+   * Takes locks without a scope, each under the name of its job. All services of a namespace then
+   * share their locks, so that one skips its job while another runs a job of the same name. Prefer
+   * {@link #QuorateLockProvider(QuorateClient, String)}.
+   */
   public QuorateLockProvider(QuorateClient client) {
     this.client = Objects.requireNonNull(client);
+    prefix = "";
   }
 
   @Override
   public Optional<SimpleLock> lock(LockConfiguration times) {
     DistributedLock lock =
-        client.lock(times.getName()).ttl(ttl(times)).minHold(times.getLockAtLeastFor());
+        client.lock(prefix + times.getName()).ttl(ttl(times)).minHold(times.getLockAtLeastFor());
     try {
       return lock.tryAcquire().map(held -> new JobLock(held, times, false));
     } catch (InterruptedException e) {

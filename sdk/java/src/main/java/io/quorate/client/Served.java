@@ -35,7 +35,7 @@ final class Served {
     boolean isOfLease = request.method().equals("PUT") || request.method().equals("DELETE");
     boolean mayPass = problem.is("rejected") || problem.is("unknown") && !isOfLease;
     if (mayPass && has(request)) {
-      return new UnavailableException(problem.kind(), problem.getMessage());
+      return new UnavailableException(problem.kind(), problem.getMessage(), problem);
     }
     return problem;
   }

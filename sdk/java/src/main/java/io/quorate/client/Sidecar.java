@@ -79,7 +79,7 @@ final class Sidecar {
       return reader.read(response, connection);
     } catch (IOException e) {
       throw new UncertainException(
-          "the sidecar at " + name + " gave no answer (" + connection.explain(e) + ")");
+          "the sidecar at " + name + " gave no answer (" + connection.explain(e) + ")", e);
     }
   }
 
@@ -95,13 +95,14 @@ final class Sidecar {
         connection.close();
       }
       if (e instanceof ClosedByInterruptException) {
-        throw interrupted();
+        throw interrupted(e);
       }
       throw new UnavailableException(
           ("the sidecar at %s cannot be reached (%s): check that the pod was created with the"
                   + " label quorate.io/inject=true and the annotation quorate.io/api=unix, or that"
                   + " QUORATE_URL is right; without a cluster, use kubectl quorate dev")
-              .formatted(name, e));
+              .formatted(name, e),
+          e);
     }
   }
 
@@ -114,7 +115,7 @@ final class Sidecar {
       operations.acquire();
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
-      throw interrupted();
+      throw interrupted(e);
     }
     try {
       return repeat(isIdempotent, RETRY_LIMIT, attempt);
@@ -151,8 +152,9 @@ final class Sidecar {
     throw failure;
   }
 
-  private static UnavailableException interrupted() {
-    return new UnavailableException("the thread was interrupted before its request was sent");
+  private static UnavailableException interrupted(Exception cause) {
+    return new UnavailableException(
+        "the thread was interrupted before its request was sent", cause);
   }
 
   static byte[] body(ClassicHttpResponse response) throws IOException {

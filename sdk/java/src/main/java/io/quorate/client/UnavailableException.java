@@ -4,11 +4,17 @@ package io.quorate.client;
 public final class UnavailableException extends QuorateException {
   private static final long serialVersionUID = 1;
 
-  UnavailableException(String detail) {
-    this("unavailable", detail);
+  /** Creates the exception without a cause. */
+  public UnavailableException(String message) {
+    this(message, null);
   }
 
-  UnavailableException(String kind, String detail) {
-    super(kind, detail);
+  /** Creates the exception with a cause, which may be null. */
+  public UnavailableException(String message, Throwable cause) {
+    super("unavailable", message, cause);
+  }
+
+  UnavailableException(String kind, String message, Throwable cause) {
+    super(kind, message, cause);
   }
 }

@@ -4,7 +4,13 @@ package io.quorate.client;
 public final class UncertainException extends QuorateException {
   private static final long serialVersionUID = 1;
 
-  UncertainException(String detail) {
-    super("uncertain", detail);
+  /** Creates the exception without a cause. */
+  public UncertainException(String message) {
+    this(message, null);
+  }
+
+  /** Creates the exception with a cause, which may be null. */
+  public UncertainException(String message, Throwable cause) {
+    super("uncertain", message, cause);
   }
 }
