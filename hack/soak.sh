@@ -73,7 +73,8 @@ soak PAGES_OF=releases quorate-tour readme::
 soak "$seed" quorate-tour node_service::
 soak "$seed" quorate-tests watchers::compared:: node::releases:: node::starts:: node::nodes::
 soak REQUESTS=5000 quorate-sim-api-server cluster::
-target/debug/with-cluster --node python3 -B -m unittest discover -v tests/spring || failed+=(tests/spring)
+target/debug/with-cluster --node python3 -B -m unittest discover -v tests/spring -p test_spring.py ||
+  failed+=(tests/spring)
 make simulate SEEDS=10000 || failed+=("make simulate SEEDS=10000")
 twins=(twins "FROM=$(cksum <<<"$QUORATE_SEED" | cut -d ' ' -f 1)")
 make "${twins[@]}" || failed+=("make ${twins[*]}")

@@ -13,6 +13,7 @@ CLIENT = f"{CLOUD}-starter-config"
 # What each service adds to the recipe's application, beside its folder in `services`.
 LIBRARIES = {
     "recipe": [],
+    "plain": [],
     "server": [f"{CLOUD}-config-server"],
     "shop": [CLIENT, "org.springframework.boot:spring-boot-starter-security"],
     "billing": [CLIENT],
@@ -41,6 +42,8 @@ def add_service(name: str, source: Path) -> None:
         maven(ROOT / "sdk/java", "install")
         page = (ROOT / "docs/coordination/java.md").read_text()
         added += re.findall(r"```xml\n(.*?)```", page, re.S)[0]
+        (relay,) = re.findall(r"```java\n([^`]*class Relay [^`]*)```", page)
+        (source / "src/main/java/shop/Relay.java").write_text(f"package shop;\n{relay}")
     pom = source / "pom.xml"
     pom.write_text(pom.read_text().replace("\n  </dependencies>", f"{added}</dependencies>"))
 

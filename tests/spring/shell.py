@@ -71,7 +71,7 @@ def tools() -> Path:
     (folder / "helm").symlink_to(output(ROOT / "hack/helm.sh"))
     programs = Path(os.environ.get("PROGRAMS", ROOT / "target/debug"))
     (folder / "kubectl-quorate").symlink_to(programs / "kubectl-quorate")
-    output(ROOT / "hack/debian.sh", "unzip")
+    output(ROOT / "hack/debian.sh", "unzip", "jq")
     values = ["protection.enabled=true", "replicaCount=1"]
     for name, key in ("quorate-operator", "image"), ("quorate-sidecar", "sidecar.image"):
         # Java's layer has the C library too.

@@ -1,6 +1,7 @@
 """Follows the pages on Spring with real services. README.md says how to run it."""
 
 import json
+import random
 import re
 import shutil
 import time
@@ -11,7 +12,13 @@ from shell import Shell, blocks, image, jar, until
 
 GUIDE = "docs/guides/spring-cloud-config.md"
 RECIPE = "docs/recipes/spring-boot.md"
+REFRESH = "http://127.0.0.1:9090/actuator/refresh"
 PERIOD = 30
+
+
+def steps(heading, app):
+    """Returns the guide's commands for another service than billing."""
+    return [(text.replace("billing", app), shown) for text, shown in blocks(GUIDE, heading)]
 
 
 def deployment(name, image_name, replicas, **variables):
@@ -75,10 +82,12 @@ class Boot4(unittest.TestCase):
         pod["containers"][0]["volumeMounts"] = [{"name": "repo", "mountPath": "/config-repo"}]
         self.start(server)
         address = shell.run("kubectl get pods -o jsonpath='{.items[0].status.podIP}:8080'")
-        variables = {"CONFIG_SERVER": address, "SPRING_PROFILES_ACTIVE": "prod"}
-        self.start(
-            *(deployment(app, image(app, self.boot), n, **variables) for app, n in replicas.items())
-        )
+        workloads = []
+        for app, count in replicas.items():
+            profile = "SPRING_CLOUD_CONFIG_PROFILE" if app == "legacy" else "SPRING_PROFILES_ACTIVE"
+            variables = {"CONFIG_SERVER": address, profile: "prod"}
+            workloads.append(deployment(app, image(app, self.boot), count, **variables))
+        self.start(*workloads)
 
     def properties(self, app):
         return [json.loads(self.shell.get(pod, "/properties")) for pod in self.shell.pods(app)]
@@ -92,8 +101,8 @@ class Boot4(unittest.TestCase):
         for heading in "A mandatory import", "Encrypted values", "Spring Security":
             shell.follow(blocks(GUIDE, heading))
         shell.run("kubectl set env deployment/legacy --from=secret/encrypt-key")
-        restart = blocks(GUIDE, "Restart for each change")
-        legacy = [(text.replace("billing", "legacy"), shown) for text, shown in restart]
+        shell.follow(steps("Name, profile and label", "legacy"))
+        restart, legacy = (steps("Restart for each change", app) for app in ("billing", "legacy"))
         changes, waits = zip(
             restart, legacy, blocks(GUIDE, "Refresh without a restart"), strict=True
         )
@@ -112,7 +121,16 @@ class Boot4(unittest.TestCase):
         shell, replicas = self.shell, {"shop": 2, "billing": 2, "legacy": 1}
         self.start_with_a_config_server(replicas)
         before = {app: self.properties(app)[0] for app in replicas}
+        checks = {app: steps("Compare the properties", app) for app in ("billing", "legacy")}
+        shell.follow([record for record, _ in checks.values()])
         self.move()
+        shell.follow(checks["legacy"][1:])
+        self.assertIn("shop.winner=legacy-prod\n", (shell.home / "legacy.after").read_text())
+        differences = shell.attempt(checks["billing"][1][0]).stdout
+        self.assertEqual(
+            re.findall("(?m)^[<>].*", differences),
+            ["< shop.base=jar-prod", "> shop.base=application"],
+        )
         for app, count in replicas.items():
             self.assertEqual(before[app]["shop.winner"], f"{app}-prod")
             self.assertEqual(before[app]["shop.password"], "decrypted")
@@ -158,29 +176,70 @@ class Boot4(unittest.TestCase):
         self.assertEqual(shell.offers("shop"), ["20% off"] * 2)
         self.assertEqual([shell.containers(app) for app in ("shop", "billing")], containers)
 
-    def test_a_job_runs_once_in_each_period(self):
+    def test_the_chart_moves_folders(self):
+        shell, chart = self.shell, self.shell.home / "docs/examples/spring-config"
+        shutil.copytree(ROOT / "docs/examples/spring-config", chart)
+        repository = chart / "config-repo"
+        (repository / "application-prod.yml").write_text("shop.winner: application-prod\n")
+        (repository / ".git").mkdir()
+        (repository / ".git/pack").write_bytes(random.Random(0).randbytes(2_000_000))
+        (repository / "shared").mkdir()
+        (repository / "shared/pool.yml").write_text("shop.pool: 4\n")
+        service = {"image": image("plain", self.boot), "replicas": 1}
+        services = {"billing": service, "shop": {**service, "refresh": REFRESH}}
+        for app in services:
+            (repository / app).mkdir()
+            (repository / app / "application.properties").write_bytes(b"shop.city=Z\xfcrich\n")
+            (repository / app / f"{app}.yml").write_text(
+                "spring.config.import: ../shared/pool.yml\nshop: {winner: folder, own: first}\n"
+            )
+        values = {"environments": ["staging", "prod"], "searchPaths": ["{application}"]}
+        (chart / "values.yaml").write_text(json.dumps({**values, "services": services}))
+        for own in "first", "second":
+            for app in services:
+                file = repository / app / f"{app}.yml"
+                file.write_text(file.read_text().replace("first", own))
+            shell.follow(blocks(GUIDE, "Several services and environments"))
+            for app, discount in ("billing", "5"), ("shop", "10"):
+                expected = {"winner": "application-prod", "city": "Zürich", "pool": "4"}
+                expected |= {"own": own, "discount": discount}
+                expected = {f"shop.{key}": value for key, value in expected.items()}
+                self.assertEqual(self.properties(app), [expected])
+
+    def test_each_service_runs_its_job_once_in_each_period(self):
         shell, runs = self.shell, set()
         rights = "--clusterrole=quorate-locks --group=system:serviceaccounts"
         shell.run(f"kubectl create rolebinding locks {rights}")
-        jobs = deployment("jobs", image("jobs", self.boot), 3)
-        metadata = jobs["spec"]["template"]["metadata"]
-        metadata["labels"]["quorate.io/inject"] = "true"
-        metadata["annotations"] = {"quorate.io/api": "unix"}
-        self.start(jobs)
+        replicas, workloads = {"orders": 3, "payments": 1}, []
+        for app, count in replicas.items():
+            jobs = deployment(app, image("jobs", self.boot), count, SPRING_APPLICATION_NAME=app)
+            metadata = jobs["spec"]["template"]["metadata"]
+            metadata["labels"]["quorate.io/inject"] = "true"
+            metadata["annotations"] = {"quorate.io/api": "unix"}
+            workloads.append(jobs)
+        self.start(*workloads)
         first = int(time.time()) // PERIOD + 1
 
-        def runners(period):
-            logs = shell.attempt(
-                "kubectl logs -l app=jobs -c app --prefix --tail=-1 --ignore-errors"
-            )
-            found = re.findall(r"(?m)^\[pod/(\S+)/app\] period (\d+)$", logs.stdout)
-            runs.update((pod, int(number)) for pod, number in found)
-            return [pod for pod, number in runs if number == period]
+        def printed(words):
+            """Returns each pod that has printed these words, with the number behind them."""
+            logs = shell.attempt("kubectl logs -l app -c app --prefix --tail=-1 --ignore-errors")
+            found = re.findall(rf"(?m)^\[pod/(\S+)/app\] {words} (\d+)$", logs.stdout)
+            return {(pod, int(number)) for pod, number in found}
 
-        (victim,) = until(lambda: runners(first + 1), "a run")
+        def runners(app, period):
+            runs.update(printed("period"))
+            return [pod for pod, number in runs if number == period and pod.startswith(app)]
+
+        (victim,) = until(lambda: runners("orders", first + 1), "a run")
         shell.run(f"kubectl delete pod {victim} --force --grace-period=0")
-        until(lambda: runners(first + 4), "the later runs")
-        self.assertEqual([len(runners(first + later)) for later in range(4)], [1] * 4, runs)
+        until(lambda: runners("orders", first + 4), "the later runs")
+        for app in replicas:
+            self.assertEqual([len(runners(app, first + n)) for n in range(4)], [1] * 4, runs)
+
+        # All these pods have the page's leader too.
+        leader, term = max(printed("leading in term"), key=lambda line: line[1])
+        shell.run(f"kubectl delete pod {leader}")
+        until(lambda: any(later > term for _, later in printed("leading in term")), "a new leader")
 
 
 class Boot3(Boot4):

@@ -1,21 +1,34 @@
 {{- if not (has .Values.environment .Values.environments) }}
 {{- fail "environment must be one of environments" }}
 {{- end }}
-{{- $others := without .Values.environments .Values.environment }}
 {{- range $name, $service := .Values.services }}
+{{- $found := include "spring.service" (dict "root" $ "searchPaths" $.Values.searchPaths "name" $name) | fromJson }}
+{{- if and $.Values.searchPaths (not $found.active) }}
+{{- fail (printf "service %s matches no file in config-repo with the names %v and the profiles %v: check searchPaths, and the service's configName and profiles" $name $found.names $found.profiles) }}
+{{- end }}
+{{- $home := printf "/etc/quorate/%s" $name }}
+{{- /* Each folder has a ConfigMap, because two folders may have files of the same name. */}}
+{{- $byFolder := dict "." list }}
+{{- range $found.files }}
+{{- $_ := set $byFolder (dir .) (append (dig (dir .) list $byFolder) (base .)) }}
+{{- end }}
+{{- $configMaps := dict }}
+{{- range $folder, $files := $byFolder }}
+{{- $_ := set $configMaps $folder (include "spring.configMapName" (dict "name" $name "folder" $folder)) }}
 ---
 apiVersion: v1
 kind: ConfigMap
-metadata: {name: {{ $name }}}
-data:
-  {{- range $path, $_ := $.Files.Glob "config-repo/*" }}
-  {{- $file := base $path }}
-  {{- $isOwn := regexMatch (printf "^(application|%s)(-.+)?[.](ya?ml|properties)$" $name) $file }}
-  {{- $isElsewhere := and $others (regexMatch (printf "-(%s)[.][a-z]+$" (join "|" $others)) $file) }}
-  {{- if and $isOwn (not $isElsewhere) }}
-  {{ $file }}: {{ $.Files.Get $path | quote }}
-  {{- end }}
-  {{- end }}
+metadata: {name: {{ get $configMaps $folder }}}
+{{ include "spring.content" (dict "root" $ "folder" $folder "files" $files) }}
+{{- end }}
+{{- /* With semicolons, a profile's file wins over the plain files of all folders, as on the server. */}}
+{{- $locations := list }}
+{{- range $found.locations }}
+{{- if regexMatch "[,;*]" . }}
+{{- fail (printf "config-repo/%s: Spring cannot be given a folder with a comma, a semicolon or a star in its name: rename the folder" .) }}
+{{- end }}
+{{- $locations = append $locations (printf "%s/" (printf "%s/%s" $home . | clean)) }}
+{{- end }}
 {{- if $service.refresh }}
 ---
 apiVersion: quorate.io/v1alpha1
@@ -23,6 +36,15 @@ kind: DistributedConfig
 metadata: {name: {{ $name }}}
 spec:
   filesFrom: [{configMapRef: {name: {{ $name }}}}]
+  {{- with omit $byFolder "." }}
+  files:
+  {{- range $folder, $files := . }}
+  {{- range $files }}
+  - path: {{ printf "%s/%s" $folder . | quote }}
+    configMapKeyRef: {name: {{ get $configMaps $folder }}, key: {{ quote . }}}
+  {{- end }}
+  {{- end }}
+  {{- end }}
   access: {serviceAccounts: [{{ $name }}]}
   rollout: {strategy: Canary, stepBakeTime: 30s}
 {{- end }}
@@ -58,16 +80,23 @@ spec:
         image: {{ $service.image }}
         env:
         - {name: SPRING_CLOUD_CONFIG_ENABLED, value: "false"}
-        - {name: SPRING_CONFIG_NAME, value: "application,{{ $name }}"}
-        - {name: SPRING_CONFIG_ADDITIONALLOCATION, value: /etc/quorate/{{ $name }}/}
-        - {name: SPRING_PROFILES_ACTIVE, value: {{ $.Values.environment }}}
+        - {name: SPRING_CONFIG_NAME, value: {{ join "," $found.names | quote }}}
+        - {name: SPRING_CONFIG_ADDITIONALLOCATION, value: {{ join ";" $locations | quote }}}
+        - {name: SPRING_PROFILES_ACTIVE, value: {{ join "," $found.profiles | quote }}}
         {{- range $service.env }}
         - {{ toJson . }}
         {{- end }}
         readinessProbe:
           httpGet: {path: /readyz, port: 8080}
       {{- if not $service.refresh }}
-        volumeMounts: [{name: config, mountPath: /etc/quorate/{{ $name }}}]
-      volumes: [{name: config, configMap: {name: {{ $name }}}}]
+        volumeMounts:
+        {{- range $folder, $_ := $configMaps }}
+        - name: {{ include "spring.volumeName" $folder }}
+          mountPath: {{ printf "%s/%s" $home $folder | clean | quote }}
+        {{- end }}
+      volumes:
+      {{- range $folder, $configMap := $configMaps }}
+      - {name: {{ include "spring.volumeName" $folder }}, configMap: {name: {{ $configMap }}}}
+      {{- end }}
       {{- end }}
 {{- end }}

@@ -6,6 +6,7 @@ import java.time.Instant;
 import net.javacrumbs.shedlock.core.LockProvider;
 import net.javacrumbs.shedlock.spring.annotation.EnableSchedulerLock;
 import net.javacrumbs.shedlock.spring.annotation.SchedulerLock;
+import org.springframework.beans.factory.annotation.Value;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.scheduling.annotation.EnableScheduling;
@@ -22,8 +23,9 @@ class Jobs {
   }
 
   @Bean
-  LockProvider lockProvider(QuorateClient quorate) {
-    return new QuorateLockProvider(quorate);
+  LockProvider lockProvider(
+      QuorateClient quorate, @Value("${spring.application.name}") String app) {
+    return new QuorateLockProvider(quorate, app);
   }
 
   /** Works for long enough that the test can kill it meanwhile. */

@@ -1,1 +1,1 @@
-shop: {packaged-prod: jar, winner: jar-prod, base: jar-prod}
+shop: {winner: jar-prod, base: jar-prod}
