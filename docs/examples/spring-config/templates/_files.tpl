@@ -30,11 +30,7 @@ that has a slash in front. As on the server, a/** does not match a itself. */}}
 {{- /* Returns the folders that the server searches for these names and profiles. Of two files with
 the same name, the one in the later folder wins. */}}
 {{- define "spring.folders" }}
-{{- $existing := dict }}
-{{- range .paths }}
-  {{- $_ := set $existing (dir .) true }}
-{{- end }}
-{{- $existing = keys $existing | sortAlpha }}
+{{- $existing := keys .pathsByFolder | sortAlpha }}
 {{- $folders := list "." }}
 {{- range $searchPath := .searchPaths }}
   {{- range $profile := $.profiles }}
@@ -71,9 +67,9 @@ these, the `active` ones count even if no profile group activates further profil
 {{- $elsewhere := printf "-(%s)[.][a-z]+$" (join "|" .others) }}
 {{- $files := list }}
 {{- $active := list }}
-{{- range $path := .paths }}
+{{- range $path := dig .folder list .pathsByFolder }}
   {{- $file := base $path }}
-  {{- if and (eq (dir $path) $.folder) (regexMatch $own $file) }}
+  {{- if regexMatch $own $file }}
     {{- $isActive := has (trimSuffix (ext $file) $file) $activeStems }}
     {{- $isElsewhere := and $.others (regexMatch $elsewhere $file) }}
     {{- /* An active file may end like those of another environment, as aws-dev ends like dev. */}}
@@ -130,14 +126,18 @@ names. */}}
 {{- $profiles = include "spring.list" $profiles | fromJsonArray }}
 {{- $searchPaths := include "spring.list" .searchPaths | fromJsonArray }}
 {{- $paths := include "spring.paths" .root | fromJsonArray }}
+{{- $pathsByFolder := dict }}
+{{- range $paths }}
+  {{- $_ := set $pathsByFolder (dir .) (append (dig (dir .) list $pathsByFolder) .) }}
+{{- end }}
 {{- $others := without $values.environments $values.environment }}
-{{- $search := dict "root" .root "paths" $paths "names" $names "profiles" $profiles "others" $others }}
+{{- $search := dict "root" .root "pathsByFolder" $pathsByFolder "names" $names "profiles" $profiles "others" $others }}
 {{- $_ := set $search "isLikeServer" (not (empty $searchPaths)) }}
 
 {{- $files := list }}
 {{- $active := list }}
 {{- $locations := list "." }}
-{{- $where := dict "paths" $paths "searchPaths" $searchPaths "names" $ownNames "profiles" $profiles }}
+{{- $where := dict "pathsByFolder" $pathsByFolder "searchPaths" $searchPaths "names" $ownNames "profiles" $profiles }}
 {{- range $folder := include "spring.folders" $where | fromJsonArray }}
   {{- $named := include "spring.named" (set $search "folder" $folder) | fromJson }}
   {{- $files = concat $files $named.files }}
