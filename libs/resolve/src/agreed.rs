@@ -85,6 +85,7 @@ fn rebuilt(
         tree.mark_secret_keys();
     }
     Merged {
+        patches: Vec::new(),
         tree,
         layers: Vec::new(),
         hops: 0,

@@ -18,6 +18,7 @@ use crate::{
     sources::Sources,
     spellings, stages,
     template::Templates,
+    unknown,
 };
 
 /// Resolves a config: merges its layers, validates the value and renders the files. The same input
@@ -65,7 +66,7 @@ pub fn resolve_observed(
             .iter()
             .flat_map(|merged| layers::validate(root, merged, observer)),
     );
-    let mut bundle = Bundle::default();
+    let (mut bundle, mut notes) = (Bundle::default(), Notes::default());
     let mut rendered = "the files".to_owned();
     let mut renderer = Renderer {
         config: root,
@@ -80,7 +81,7 @@ pub fn resolve_observed(
             break;
         }
         observer(Location::File(file.path.clone(), Box::default()));
-        match renderer.render(file) {
+        match unknown::files::render(&mut renderer, file, merged.as_ref(), &mut notes) {
             Ok(Some(rendered)) => drop(bundle.files.insert(file.path.clone(), rendered)),
             Ok(None) => {}
             Err(problem) => problems.push(problem),
@@ -91,7 +92,6 @@ pub fn resolve_observed(
             .as_ref()
             .and_then(|merged| likely_cause(merged, &problems)),
     );
-    let mut notes = Notes::default();
     if !root.spec.files_from.is_empty() {
         observer(Location::Field("filesFrom"));
         problems.extend(files_from::add(root, sources, &mut bundle, &mut notes));
@@ -102,6 +102,9 @@ pub fn resolve_observed(
     };
     problems.extend(too_large(&root.spec, &bundle, stored, &rendered));
     problems.extend(file_rules::check(&root.spec, &bundle, &mut notes, observer));
+    for curable in problems.extract_if(.., |problem| problem.kind == ProblemKind::Warning) {
+        notes.warn(curable);
+    }
     if !problems.is_empty() {
         return Err(Problems::new(problems));
     }
@@ -128,6 +131,7 @@ pub fn resolve_observed(
     };
     let doubts: Vec<_> = merged.iter().flat_map(doubts).flatten().collect();
     let of_layers = merged.map(|merged| merged.notes).unwrap_or_default();
+    (notes.unknown).extend(of_layers.gaps.into_iter().map(|gap| gap.source));
     (notes.absent, notes.blank) = (of_layers.absent, of_layers.blank);
     for warning in of_layers.warnings.into_iter().chain(doubts) {
         notes.warn(warning);
@@ -165,7 +169,7 @@ fn likely_cause(merged: &Merged, problems: &[Problem]) -> Option<Problem> {
     let is_about_values = |problem: &&Problem| {
         !matches!(
             problem.kind,
-            ProblemKind::PathInvalid | ProblemKind::SourceMissing
+            ProblemKind::PathInvalid | ProblemKind::SourceMissing | ProblemKind::Warning
         )
     };
     let mut cause = *merged.notes.whole_file.clone()?;

@@ -107,7 +107,7 @@ pub fn unvalidated(config: &DistributedConfig) -> [DistributedConfig; 2] {
     [with_schema, bare]
 }
 
-fn referenced(config: &DistributedConfig, layer: &Layer) -> Option<SourceRef> {
+pub(crate) fn referenced(config: &DistributedConfig, layer: &Layer) -> Option<SourceRef> {
     let own = config.metadata.namespace.as_deref().unwrap_or_default();
     let (kind, namespace, name) = match (&layer.config_map_ref, &layer.secret_ref) {
         (Some(map), _) => (SourceKind::ConfigMap, own, &map.name),

@@ -4,7 +4,10 @@ use quorate_crds::{DistributedConfigSpec, File, FileValidation, Validation, head
 
 use crate::{
     Bundle, Location, Merged, Notes, Observer, Origin, Problem, ProblemKind, Syntax, Tree, files,
-    layers, notes::warning, parse, rules,
+    layers,
+    notes::warning,
+    parse, rules,
+    unknown::{Gap, excused},
 };
 
 /// Returns the violations of `validation.files`, and the transitions that could never apply.
@@ -53,9 +56,14 @@ pub fn check(
         let Some(file) = bundle.files.get(&of.path) else {
             continue;
         };
+        let gaps = notes.partial_files.get(&of.path);
+        let gaps = gaps.map(Vec::as_slice).unwrap_or_default();
         let found = match documents(spec, &of.path, file) {
-            Err(reason) => vec![Problem::new(ProblemKind::ValidationFailed, reason)],
-            Ok(documents) => violations(of, documents, observer),
+            Err(reason) => {
+                let problem = Problem::new(ProblemKind::ValidationFailed, reason);
+                vec![excused(problem, gaps.first())]
+            }
+            Ok(documents) => violations(of, documents, gaps, observer),
         };
         problems.extend(found.into_iter().map(|problem| problem.file(&of.path)));
     }
@@ -63,7 +71,12 @@ pub fn check(
 }
 
 /// Applies schema and rules to each document.
-fn violations(of: &FileValidation, documents: Vec<Tree>, observer: Observer<'_>) -> Vec<Problem> {
+fn violations(
+    of: &FileValidation,
+    documents: Vec<Tree>,
+    gaps: &[Gap],
+    observer: Observer<'_>,
+) -> Vec<Problem> {
     let validation = Validation {
         schema: of.schema.clone(),
         rules: of.rules.clone(),
@@ -75,7 +88,11 @@ fn violations(of: &FileValidation, documents: Vec<Tree>, observer: Observer<'_>)
             tree,
             layers: Vec::new(),
             hops: 0,
-            notes: Notes::default(),
+            notes: Notes {
+                gaps: gaps.to_vec(),
+                ..Notes::default()
+            },
+            patches: Vec::new(),
         };
         let mut found = layers::validate_value(&validation, &merged, &|part| {
             observer(Location::File(of.path.clone(), Box::new(part)));

@@ -6,7 +6,7 @@ use kube::ResourceExt;
 use quorate_crds::{ConfigRef, DistributedConfig, Layer, Types};
 
 use crate::{
-    Notes, document, graph,
+    Notes, difference, document, graph,
     limits::{MAX_CONFIGS, MAX_DEPTH, MAX_HOPS, MAX_LAYERS},
     pointer,
     problem::{Location, Observer, Problem, ProblemKind, Problems, invalid, missing},
@@ -16,6 +16,7 @@ use crate::{
     sources::{SourceKind, SourceRef, Sources},
     tree::Tree,
     types::Overrides,
+    unknown::Gap,
     weight::{Budget, LimitError, Place},
 };
 
@@ -27,10 +28,27 @@ pub fn merge(root: &DistributedConfig, sources: &Sources) -> Result<Merged, Prob
     merge_observed(root, sources, &|_| {})
 }
 
+/// Like [`merge`], but also keeps what each layer has by itself.
+///
+/// # Errors
+/// Those of [`merge`].
+pub fn merge_with_patches(root: &DistributedConfig, sources: &Sources) -> Result<Merged, Problems> {
+    merge_all(root, sources, &|_| {}, true)
+}
+
 pub fn merge_observed(
     root: &DistributedConfig,
     sources: &Sources,
     observer: Observer<'_>,
+) -> Result<Merged, Problems> {
+    merge_all(root, sources, observer, false)
+}
+
+fn merge_all(
+    root: &DistributedConfig,
+    sources: &Sources,
+    observer: Observer<'_>,
+    keeps_patches: bool,
 ) -> Result<Merged, Problems> {
     let reached = graph::references(root, sources);
     let configs = reached
@@ -53,6 +71,7 @@ pub fn merge_observed(
         open_layers: Vec::new(),
         observer,
         budget: Budget::default(),
+        keeps_patches,
     };
     merger.config(root).map_err(Problems::new)
 }
@@ -85,12 +104,7 @@ pub fn validate_value(
         .schema
         .as_ref()
         .map_or_else(Vec::new, |s| schema::check(s, &value, merged));
-    problems.extend(rules::check(
-        &validation.rules,
-        &value,
-        merged.tree.secret(),
-        observer,
-    ));
+    problems.extend(rules::check(&validation.rules, &value, merged, observer));
     problems
 }
 
@@ -106,6 +120,7 @@ struct Merger<'s> {
     open_layers: Vec<String>,
     observer: Observer<'s>,
     budget: Budget,
+    keeps_patches: bool,
 }
 
 impl Merger<'_> {
@@ -123,13 +138,14 @@ impl Merger<'_> {
             layers: Vec::new(),
             hops: 0,
             notes: Notes::default(),
+            patches: Vec::new(),
         };
         let (mut problems, mut converted) = (Vec::new(), Vec::new());
         for layer in &config.spec.layers {
             let first = merged.layers.len();
             self.open_layers.push(layer.name.clone());
             self.announce(Location::Whole);
-            if let Err(found) = self.layer(config, layer, &mut merged) {
+            if let Err(found) = self.layer_or_gap(config, layer, &mut merged) {
                 problems.extend(found.into_iter().map(|problem| problem.layer(&layer.name)));
             }
             self.open_layers.pop();
@@ -148,6 +164,37 @@ impl Merger<'_> {
         } else {
             Err(problems)
         }
+    }
+
+    /// Merges a layer, or leaves a gap if its source is unknown.
+    fn layer_or_gap(
+        &mut self,
+        config: &DistributedConfig,
+        layer: &Layer,
+        merged: &mut Merged,
+    ) -> Result<(), Vec<Problem>> {
+        let result = self.layer(config, layer, merged);
+        let is_absent = merged.notes.absent.last() == Some(&layer.name);
+        let is_missing = result.as_ref().is_err_and(|problems| {
+            let mut kinds = problems.iter().map(|problem| problem.kind);
+            kinds.all(|kind| kind == ProblemKind::SourceMissing)
+        });
+        let source = difference::referenced(config, layer);
+        let Some(source) = source.filter(|_| is_absent || is_missing) else {
+            return result;
+        };
+        let is_unread = self.sources.unknown.unread.contains(&source);
+        if !is_unread && !self.sources.unknown.allows_missing {
+            return result;
+        }
+        merged.notes.gaps.push(Gap {
+            is_secret: source.kind == SourceKind::Secret && (is_unread || is_missing),
+            source,
+            at: pointer::tokens(layer.at.as_deref().unwrap_or_default()).unwrap_or_default(),
+            next_layer: u16::try_from(merged.layers.len()).unwrap_or(u16::MAX),
+            is_absent: is_absent && !is_unread,
+        });
+        Ok(())
     }
 
     fn layer(
@@ -213,6 +260,10 @@ impl Merger<'_> {
                 .layers
                 .extend(names.map(|inner| format!("{}/{inner}", layer.name)));
             merged.notes.include(&layer.name, &target.notes);
+            let gaps = target.gaps().iter();
+            (merged.notes.gaps).extend(gaps.map(|gap| gap.nested_at(&tokens, index)));
+            let inner = target.patches.iter().cloned();
+            (merged.patches).extend(inner.map(|patch| patch.nested_at(&tokens, index)));
             vec![
                 target
                     .tree
@@ -240,6 +291,9 @@ impl Merger<'_> {
             merged
                 .layers
                 .extend(patches.iter().map(|_| layer.name.clone()));
+            if self.keeps_patches {
+                merged.patches.extend_from_slice(&patches);
+            }
             patches
         };
         if merged.layers.len().max(merged.notes.absent.len()) > MAX_LAYERS {
@@ -307,12 +361,17 @@ impl Merger<'_> {
         let file = file
             .cloned()
             .unwrap_or_else(|| Err(reference.unpublished()));
-        let tree = file.and_then(|file| file.tree(reference, is_placed));
+        let file = file.map_err(|problem| vec![problem])?;
+        let tree = (file.tree(reference, is_placed)).map_err(|problem| vec![problem])?;
         Ok(Some(Rc::new(Merged {
-            tree: tree.map_err(|problem| vec![problem])?,
+            patches: Vec::from_iter(self.keeps_patches.then(|| tree.clone())),
+            tree,
             layers: Vec::new(),
             hops,
-            notes: Notes::default(),
+            notes: Notes {
+                gaps: file.gaps.clone(),
+                ..Notes::default()
+            },
         })))
     }
 
@@ -382,7 +441,8 @@ impl Merger<'_> {
         }
         if !self.merged_configs.contains_key(reference) {
             let result = self.config(target).and_then(|merged| {
-                let problems = validate(target, &merged, &|part| self.announce(part));
+                let mut problems = validate(target, &merged, &|part| self.announce(part));
+                problems.retain(|problem| problem.kind != ProblemKind::Warning);
                 if problems.is_empty() {
                     Ok(Rc::new(merged))
                 } else {
@@ -428,7 +488,7 @@ fn is_first_at(
     merged: &Merged,
 ) -> bool {
     // A layer above, such as one with values for all applications, may have nothing here.
-    let is_absent = merged.tree.at(tokens).is_none();
+    let is_absent = merged.tree.at(tokens).is_none() && merged.gap_at(tokens).is_none();
     let mut earlier = config
         .spec
         .layers

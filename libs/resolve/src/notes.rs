@@ -1,9 +1,12 @@
 //! What resolving finds out beside the files.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use serde::{Deserialize, Serialize};
 
 use crate::{
     Problem, ProblemKind, SourceRef, document::empty_keys::EmptyKey, limits::MAX_WARNINGS,
+    unknown::Gap,
 };
 
 /// Findings that do not keep files from being made. Layers are named as in the provenance.
@@ -28,6 +31,13 @@ pub struct Notes {
     pub holds_back: bool,
     /// The layers with `waitForRollout` that another one overrides with the same defaults.
     pub bypassed: Vec<String>,
+    /// The [unknown](crate::unknown) sources that the result lacks.
+    pub unknown: BTreeSet<SourceRef>,
+    /// The rendered files that lack the values of unknown layers, with the places of these layers.
+    pub partial_files: BTreeMap<String, Vec<Gap>>,
+    /// The places of the unknown layers in the merged value.
+    #[serde(skip)]
+    pub(crate) gaps: Vec<Gap>,
 }
 
 impl Notes {

@@ -16,6 +16,9 @@ pub struct Merged {
     /// The hops of the longest chain of configRefs below.
     pub(crate) hops: usize,
     pub(crate) notes: crate::Notes,
+    /// What each layer has by itself, by its index. Only
+    /// [`merge_with_patches`](crate::merge_with_patches) keeps that.
+    pub patches: Vec<Tree>,
 }
 
 impl Merged {

@@ -17,23 +17,24 @@ use quorate_crds::ValidationRule;
 use serde_json::Value;
 
 use crate::{
-    Observer,
+    Merged, Observer,
     limits::{MAX_RULE_DEPTH, MAX_RULE_LENGTH},
     problem::{Location, Problem, ProblemKind},
+    unknown,
 };
 
-/// Returns a problem for every rule that is false or invalid. `secret` is set if the value holds
-/// one from a Secret.
+/// Returns a problem for every rule that is false or invalid. `value` is that of `merged`.
 pub fn check(
     rules: &[ValidationRule],
     value: &Value,
-    secret: bool,
+    merged: &Merged,
     observer: Observer<'_>,
 ) -> Vec<Problem> {
     if rules.is_empty() {
         return Vec::new();
     }
     observer(Location::Rule(0));
+    let secret = merged.tree.secret();
     let mut context = Context::default();
     context.add_variable_from_value("self", cel_value(value));
     let problem = |index: usize, rule: &ValidationRule| {
@@ -41,6 +42,9 @@ pub fn check(
         let (kind, reason) = violation(&rule.rule, rule.message.as_ref(), &context, secret)?;
         // The pointer of the whole value.
         let problem = Problem::new(kind, format!("rule {}: {reason}", index + 1));
+        let cure = || unknown::rules::cure(&rule.rule, &context, merged);
+        let cure = catch_unwind(AssertUnwindSafe(cure)).unwrap_or_default();
+        let problem = unknown::excused(problem, cure);
         Some(problem.within(Location::Rule(index)).pointer(""))
     };
     rules

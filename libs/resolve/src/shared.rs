@@ -6,8 +6,8 @@ use quorate_crds::{ConfigRef, DistributedConfig, File, head::Head, names};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Bundle, Origin, Problem, ProblemKind, SourceKind, SourceRef, Sources, Syntax, Tree, Value,
-    files::syntax_of, graph, masked::MaskedFiles, parse, problem::invalid,
+    Bundle, Origin, Problem, ProblemKind, Resolution, SourceKind, SourceRef, Sources, Syntax, Tree,
+    Value, files::syntax_of, graph, masked::MaskedFiles, parse, problem::invalid, unknown::Gap,
 };
 
 /// The most files on offer that a problem names.
@@ -82,6 +82,7 @@ impl SharedRef {
                 is_json: syntax == Syntax::Json,
                 is_secret: file.secret,
                 text: String::from_utf8_lossy(&file.bytes).into_owned(),
+                gaps: Vec::new(),
             }));
         }
         let others = revision.files.keys().filter(|path| offered(path).is_some());
@@ -95,6 +96,49 @@ impl SharedRef {
             "{} has published no YAML or JSON file {:?} that is rendered from its values; {advice}",
             self.config, self.file
         )))
+    }
+
+    /// Takes the file from what its config resolves to, which may lack unknown sources.
+    ///
+    /// # Errors
+    /// Those of [`Self::pick`].
+    pub fn pick_resolved(
+        &self,
+        owner: &DistributedConfig,
+        resolved: &Resolution,
+    ) -> Result<Arc<SharedFile>, Problem> {
+        let gaps = resolved.notes.partial_files.get(&self.file);
+        let is_on_offer = declared_syntax(owner, &self.file).is_some();
+        let Some(gaps) = gaps.filter(|_| is_on_offer) else {
+            return self.pick(owner, &resolved.bundle);
+        };
+        let known = self.pick(owner, &resolved.bundle);
+        let mut file = Arc::unwrap_or_clone(known.unwrap_or_else(|_| self.unknown()));
+        file.is_secret |= gaps.iter().any(|gap| gap.is_secret);
+        file.gaps = (gaps.iter().cloned())
+            .map(|gap| Gap {
+                is_secret: file.is_secret,
+                ..gap
+            })
+            .collect();
+        Ok(Arc::new(file))
+    }
+
+    /// Stands for the file if nothing is known of it.
+    #[must_use]
+    pub fn unknown(&self) -> Arc<SharedFile> {
+        Arc::new(SharedFile {
+            is_json: true,
+            is_secret: false,
+            text: "{}".to_owned(),
+            gaps: vec![Gap {
+                source: self.config.clone(),
+                at: Vec::new(),
+                next_layer: 1,
+                is_absent: false,
+                is_secret: false,
+            }],
+        })
     }
 }
 
@@ -132,6 +176,9 @@ pub struct SharedFile {
     pub is_secret: bool,
     /// Its content.
     pub text: String,
+    /// The places of the unknown layers whose values it lacks. A published file has none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) gaps: Vec<Gap>,
 }
 
 impl fmt::Debug for SharedFile {

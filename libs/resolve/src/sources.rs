@@ -9,6 +9,7 @@ use crate::{
     Problem,
     files_from::Labelled,
     shared::{SharedFile, SharedRef},
+    unknown::Unknown,
 };
 
 /// The kind of a referenced object.
@@ -119,6 +120,8 @@ pub struct Sources {
     pub published: Option<Arc<Bundle>>,
     /// Files that another cluster has made. They are only validated, and no others are rendered.
     pub agreed: Option<Arc<Bundle>>,
+    /// The sources that resolving goes on without.
+    pub unknown: Unknown,
 }
 
 impl Sources {

@@ -48,7 +48,7 @@ fn serve() -> io::Result<Infallible> {
         let done = Reply::Done {
             result: result
                 .as_ref()
-                .map(|done| done.notes.clone())
+                .map(|done| Box::new(done.notes.clone()))
                 .map_err(Clone::clone),
             cpu_time: kernel::cpu_time().saturating_sub(began),
             is_spent: kernel::address_space() > at_start.map(|bytes| bytes + MAX_GROWTH),

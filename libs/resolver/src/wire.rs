@@ -13,6 +13,7 @@ use quorate_resolve::{
     files_from::{Labelled, Labels, selections},
     references,
     shared::{self, SharedFile, SharedRef},
+    unknown::Unknown,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use sha2::{Digest, Sha256};
@@ -27,6 +28,7 @@ enum Source {
     Keys(SourceRef, Vec<String>),
     Labelled(SourceRef, Labels, Result<Vec<String>, String>),
     Shared(SharedRef, Result<SharedFile, Problem>),
+    Unknown(Unknown),
     /// The published files, for the ConfigMaps that are held back.
     Kept,
     /// The files of another cluster.
@@ -43,7 +45,7 @@ pub enum Reply {
     At(Location),
     /// It has finished. Without problems, the bundle follows.
     Done {
-        result: Result<Notes, Problems>,
+        result: Result<Box<Notes>, Problems>,
         cpu_time: Duration,
         /// Whether the process has grown so much that a new one should take the next job.
         is_spent: bool,
@@ -92,6 +94,9 @@ impl Job {
                     write_values(&mut job, keys)?;
                 }
             }
+        }
+        if sources.unknown != Unknown::default() {
+            write(&mut job, &Source::Unknown(sources.unknown.clone()))?;
         }
         if let Some(bundle) = &sources.published {
             write(&mut job, &Source::Kept)?;
@@ -142,6 +147,7 @@ impl Job {
                 Source::Shared(reference, file) => {
                     sources.shared.insert(reference, file.map(Arc::new));
                 }
+                Source::Unknown(unknown) => sources.unknown = unknown,
                 Source::Kept => sources.published = Some(Arc::new(read_bundle(from)?)),
                 Source::Agreed => sources.agreed = Some(Arc::new(read_bundle(from)?)),
                 Source::Published => return Ok((root, sources, Some(read_bundle(from)?))),

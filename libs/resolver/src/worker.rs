@@ -149,7 +149,7 @@ impl Process {
                         Err(problems) => Err(problems),
                         Ok(notes) => Ok(Resolution {
                             bundle: wire::read_bundle(output)?,
-                            notes,
+                            notes: *notes,
                         }),
                     };
                     return Ok((

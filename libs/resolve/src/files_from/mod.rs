@@ -67,7 +67,21 @@ pub(crate) fn add(
         Ok(selections) if selections.is_empty() => {}
         Ok(selections) => {
             let collector = collect::Collector::new(&config.spec, &selections, sources);
-            problems.extend(collector.add_to(bundle, notes));
+            let unmatched = collector.add_to(bundle, notes);
+            let is_selected = |source: &&SourceRef| {
+                let is_covered = |of: &Selection| of.covers(&source.namespace);
+                source.name == ALL_NAMES && selections.iter().any(is_covered)
+            };
+            let mut unread: Vec<_> =
+                (sources.unknown.unread.iter().filter(is_selected).cloned()).collect();
+            if sources.unknown.allows_missing && !unmatched.is_empty() {
+                let namespace = config.namespace().unwrap_or_default();
+                unread.push(SourceRef::new(SourceKind::ConfigMap, &namespace, ALL_NAMES));
+            }
+            if unread.is_empty() {
+                problems.extend(unmatched);
+            }
+            notes.unknown.extend(unread);
         }
         Err(problem) => problems.push(problem),
     }
@@ -92,7 +106,10 @@ fn add_named(
     let mut taken: BTreeMap<&String, SourceRef> = BTreeMap::new();
     for (source, item, object) in items(config) {
         let Some(keys) = sources.keys(&source) else {
-            if object.optional {
+            let may_exist = sources.unknown.allows_missing && !object.optional;
+            if may_exist || sources.unknown.unread.contains(&source) {
+                notes.unknown.insert(source);
+            } else if object.optional {
                 notes.absent_objects.push(source);
             } else {
                 problems.push(missing(&source));

@@ -62,7 +62,9 @@ impl Syntax {
         Self::of_extension(key).unwrap_or(Self::Yaml)
     }
 
-    pub(crate) fn of_extension(key: &str) -> Option<Self> {
+    /// Returns the syntax of the key's extension, if that is known.
+    #[must_use]
+    pub fn of_extension(key: &str) -> Option<Self> {
         Some(
             match key
                 .rsplit_once('.')

@@ -22,7 +22,7 @@ use crate::{
 /// Returns the first violations, or why the schema is invalid. `value` is that of `merged`.
 pub fn check(schema: &Object, value: &Value, merged: &Merged) -> Vec<Problem> {
     let found = catch_unwind(AssertUnwindSafe(|| {
-        validator(schema).map(|validator| violations::first(&validator, value, merged))
+        validator(schema).map(|validator| violations::first(&validator, schema, value, merged))
     }));
     let reason = match found {
         Ok(Ok(violations)) => return violations,

@@ -1,14 +1,16 @@
 //! Finds the first violations of a schema, and describes them without the text of Secrets.
 
 use jsonschema::{ValidationError, Validator, error::ValidationErrorKind as Kind};
+use quorate_crds::Object;
 use serde_json::Value;
 
 use crate::{
-    limits::MAX_PROBLEMS,
+    limits::{MAX_PROBLEMS, MAX_WARNINGS},
     pointer,
     problem::{Location, Problem, ProblemKind},
     provenance::Merged,
     tree::Tree,
+    unknown,
 };
 
 /// Whether these apply to a part depends on the rest of the value.
@@ -16,10 +18,20 @@ const CONDITIONAL: [&str; 4] = ["then", "else", "unevaluatedItems", "unevaluated
 
 /// Returns the violations, up to one more than are listed. The library collects all violations at
 /// once, which may be millions. So it gets growing beginnings of the value, until one has enough.
-pub fn first(validator: &Validator, value: &Value, merged: &Merged) -> Vec<Problem> {
+pub fn first(
+    validator: &Validator,
+    schema: &Object,
+    value: &Value,
+    merged: &Merged,
+) -> Vec<Problem> {
     if validator.is_valid(value) {
         return Vec::new();
     }
+    let schema = Value::Object(schema.clone());
+    let describe = |error: ValidationError<'_>| {
+        let cure = unknown::schema::cure(&error, &schema, merged);
+        unknown::excused(problem(&error, merged), cure)
+    };
     let mut nodes = 8;
     loop {
         let mut left = nodes;
@@ -31,11 +43,14 @@ pub fn first(validator: &Validator, value: &Value, merged: &Merged) -> Vec<Probl
             sample.pointer(at) == value.pointer(at)
                 && !keywords.any(|word| CONDITIONAL.contains(&word))
         };
+        let mut warnings = 0..MAX_WARNINGS;
         let found: Vec<_> = validator
             .iter_errors(&sample)
             .filter(|error| is_whole || is_certain(error))
+            .map(describe)
+            // Warnings must not use up the room of the violations that come after them.
+            .filter(|problem| problem.kind != ProblemKind::Warning || warnings.next().is_some())
             .take(MAX_PROBLEMS + 1)
-            .map(|error| problem(&error, merged))
             .collect();
         if is_whole || found.len() > MAX_PROBLEMS {
             return found;

@@ -6,7 +6,10 @@ mod errors;
 mod filters;
 mod meter;
 
-use std::sync::{Arc, OnceLock};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, OnceLock},
+};
 
 use minijinja::{
     AutoEscape, Environment, Error, Output, State, UndefinedBehavior, Value, escape_formatter,
@@ -16,6 +19,7 @@ use minijinja::{
 use quorate_crds::head::MAX_BYTES;
 
 use crate::{
+    Position,
     limits::{MAX_TEMPLATE_CHAIN, TEMPLATE_DEPTH, TEMPLATE_FUEL},
     problem::Problem,
     tree::Tree,
@@ -47,6 +51,41 @@ impl Templates {
         }
         Ok((text, secret))
     }
+}
+
+/// The paths of the values that a template names. One that does not compile has none.
+pub fn reads(template: &str) -> Vec<Vec<String>> {
+    let environment = environment();
+    let compiled = check_tokens(template)
+        .ok()
+        .and_then(|()| environment.template_from_str(template).ok());
+    let Some(compiled) = compiled else {
+        return Vec::new();
+    };
+    let names = BTreeSet::from_iter(compiled.undeclared_variables(true));
+    let is_function = |name: &String| environment.globals().any(|(global, _)| global == name);
+    let mut paths: Vec<Vec<String>> = (names.iter().filter(|name| !is_function(name)))
+        .map(|name| name.split('.').map(str::to_owned).collect())
+        .collect();
+    // `self` is the whole value.
+    let mut tokens = tokenize(template, false, syntax()).map_while(Result::ok);
+    if tokens.any(|(token, _)| matches!(token, Token::Ident("self"))) {
+        paths.retain(|path| path[0] != "self");
+        paths.push(Vec::new());
+    }
+    paths
+}
+
+/// Whether a template has failed where it names the value at a path.
+pub fn fails_at(template: &str, problem: &Problem, path: &[String]) -> bool {
+    let name = path.join(".");
+    problem.position.is_some_and(|failed| {
+        template.match_indices(&name).any(|(offset, _)| {
+            let start = Position::of(template, offset);
+            let columns = start.column..start.column + name.chars().count();
+            start.line == failed.line && columns.contains(&failed.column)
+        })
+    })
 }
 
 fn evaluate(template: &str, context: Value) -> Result<Vec<u8>, Error> {

@@ -25,6 +25,7 @@ mod secret_leaks;
 mod sharing;
 mod support;
 mod templates;
+mod unknown;
 mod values;
 mod whole_files;
 mod yaml;
