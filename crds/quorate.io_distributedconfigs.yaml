@@ -1552,6 +1552,12 @@ spec:
                         description: Why it last failed or was held.
                         maxLength: 32768
                         type: string
+                      changeCause:
+                        description: |-
+                          The annotation kubernetes.io/change-cause that was written with it, cut at 256 bytes. It is
+                          never taken from a Secret, or from another namespace.
+                        maxLength: 32768
+                        type: string
                       earlierOutcomes:
                         description: The other outcomes that it has had, oldest first.
                         items:
@@ -1751,8 +1757,8 @@ spec:
                     type: integer
                   history:
                     description: |-
-                      The last ten changes of a workload, newest first. A config has its current changes and its
-                      last five failures here, and nothing if that would only repeat `change`.
+                      The last ten changes, newest first. A config also keeps its current changes and its last
+                      five failures here, and nothing if that would only repeat `change`.
                     items:
                       description: One change of a config's sources, or of a workload's pod template and sources.
                       properties:
@@ -1762,6 +1768,12 @@ spec:
                           type: string
                         cause:
                           description: Why it last failed or was held.
+                          maxLength: 32768
+                          type: string
+                        changeCause:
+                          description: |-
+                            The annotation kubernetes.io/change-cause that was written with it, cut at 256 bytes. It is
+                            never taken from a Secret, or from another namespace.
                           maxLength: 32768
                           type: string
                         earlierOutcomes:

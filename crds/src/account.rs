@@ -92,8 +92,8 @@ pub struct Account {
     /// A digest of the commands in the config's annotations that the operator has acted on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_commands: Option<String>,
-    /// The last ten changes of a workload, newest first. A config has its current changes and its
-    /// last five failures here, and nothing if that would only repeat `change`.
+    /// The last ten changes, newest first. A config also keeps its current changes and its last
+    /// five failures here, and nothing if that would only repeat `change`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub history: Vec<WorkloadChange>,
@@ -334,6 +334,10 @@ pub struct WorkloadChange {
     /// The tool that made it, by metadata.managedFields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
+    /// The annotation kubernetes.io/change-cause that was written with it, cut at 256 bytes. It is
+    /// never taken from a Secret, or from another namespace.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub change_cause: Option<String>,
     /// What it changed in the pod template, such as image web:1.8 or variable MODE.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
@@ -385,6 +389,13 @@ impl WorkloadChange {
         }
     }
 
+    /// Leaves out the names of the keys that have changed in Secrets.
+    pub fn forget_secret_keys(&mut self) {
+        for secret in self.sources.iter_mut().filter(|of| of.is_secret()) {
+            secret.keys.clear();
+        }
+    }
+
     /// The field that stands for `kubectl rollout restart`.
     pub const RESTART: &str = "restart";
 }
@@ -409,6 +420,12 @@ pub struct ChangedSource {
 }
 
 impl ChangedSource {
+    /// Whether it is a Secret.
+    #[must_use]
+    pub fn is_secret(&self) -> bool {
+        self.name.starts_with("secret/")
+    }
+
     /// The objects that a person must edit to correct it. A shared config has no values of its own,
     /// unless its layers are inline.
     #[must_use]

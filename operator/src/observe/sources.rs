@@ -279,6 +279,7 @@ fn change_behind(published: &Published) -> Option<SourceChange> {
         at: head.decided_at,
         changed_by: head.changed_by.clone()?,
         manager: String::new(),
+        change_cause: None,
     })
 }
 

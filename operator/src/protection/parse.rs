@@ -83,9 +83,13 @@ fn template_write(workload: &Value) -> Option<LastWrite> {
         Some(LastWrite {
             at: entry["time"].as_str()?.parse().ok()?,
             tool: Tool::of(manager),
+            change_cause: None,
         })
     });
-    writes.max_by_key(|write| write.at)
+    let mut write = writes.max_by_key(|write| write.at)?;
+    let metadata = serde::Deserialize::deserialize(&workload["metadata"]).unwrap_or_default();
+    write.change_cause = quorate_judge::observed::change_cause(&metadata, write.at);
+    Some(write)
 }
 
 /// Names what a workload's template has changed of that of a version.

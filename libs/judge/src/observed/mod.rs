@@ -1,5 +1,6 @@
 //! What the operator has observed of a config, its pods and its workloads, as plain data.
 
+mod change_cause;
 mod configs;
 mod delivery;
 mod gates;
@@ -18,6 +19,7 @@ mod templates;
 mod versions;
 mod writes;
 
+pub use change_cause::change_cause;
 pub use configs::{AccessStatus, Family, Withheld, WithheldReason, config_ref, key_of, target_of};
 pub use delivery::{Checks, Delivery, OutputPass};
 pub use gates::{Endpoints, GateError, GateResult, GateState, OldAnswers};

@@ -14,7 +14,7 @@ use quorate_resolve::{
     workload::{Content, Found, Source, Use, copies, is_name},
 };
 
-use super::{LastWrite, Members, Published, Tool, config_ref};
+use super::{LastWrite, Members, Published, Tool, change_cause, config_ref};
 use crate::Key;
 
 /// What a key costs beside its name and its bytes. An object may have 100,000 empty ones.
@@ -288,6 +288,8 @@ pub struct SourceChange {
     pub changed_by: String,
     /// The field manager alone.
     pub manager: String,
+    /// The annotation `kubernetes.io/change-cause` that describes it. A Secret's is not read.
+    pub change_cause: Option<String>,
 }
 
 impl SourceChange {
@@ -322,6 +324,7 @@ impl SourceChange {
         LastWrite {
             at: self.at,
             tool: Tool::of(&self.manager),
+            change_cause: self.change_cause.clone(),
         }
     }
 
@@ -330,8 +333,10 @@ impl SourceChange {
     pub fn of(object: &impl ResourceExt, kind: &str) -> Option<Self> {
         let (at, manager) = last_write(object)?;
         let namespace = object.namespace().unwrap_or_default();
+        let is_secret = kind == "Secret";
         Some(Self {
             at,
+            change_cause: change_cause(object.meta(), at).filter(|_| !is_secret),
             manager: manager.clone(),
             changed_by: format!("{manager} ({kind} {namespace}/{})", object.name_any()),
         })

@@ -11,6 +11,8 @@ pub struct LastWrite {
     pub at: Timestamp,
     /// Who made it.
     pub tool: Tool,
+    /// The annotation `kubernetes.io/change-cause` that describes it.
+    pub change_cause: Option<String>,
 }
 
 /// A program that writes objects.

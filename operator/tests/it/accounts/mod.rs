@@ -88,9 +88,12 @@ async fn a_rejected_change_stays_readable_and_keeps_its_outcome() {
     story.size(30).await;
     story.answer(&ALL, "Staged").await;
     story.follow().await;
-    assert_eq!(outcomes(&story), ["passed", "rolled back"]);
+    assert_eq!(
+        outcomes(&story),
+        ["passed", "rolled back the failed change", "rolled back"]
+    );
     assert!(
-        story.account().history[1]
+        story.account().history[2]
             .cause
             .as_ref()
             .unwrap()
@@ -183,15 +186,15 @@ async fn a_pod_without_the_label_takes_no_change_back() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_last_failures_are_kept() {
+async fn the_last_ten_changes_and_five_failures_are_kept() {
     let story = Story::new(positive()).await;
-    for size in -9..4 {
+    for size in -9..13 {
         story.size(size).await;
         story.follow().await;
     }
     assert_eq!(
         outcomes(&story),
-        ["not tried", "held", "held", "held", "held", "held"]
+        [&["not tried"; 10][..], &["held"; 5]].concat()
     );
 }
 

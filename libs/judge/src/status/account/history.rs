@@ -8,12 +8,16 @@ use quorate_crds::{ChangeOutcome as Outcome, ChangedSource, RolledBack, Workload
 use quorate_resolve::workload::Source;
 
 use crate::{
+    observed::LastWrite,
     status::compat::before_next_try,
     status::{truncated, whole_seconds},
 };
 
 /// The most sources of a change, and the most keys of each.
 pub(super) const MAX_NAMES: usize = 8;
+
+/// How many of the last changes are kept.
+pub(super) const MAX_CHANGES: usize = 10;
 
 /// The limit for the cause of a change, in bytes.
 const MAX_CAUSE_BYTES: usize = 400;
@@ -38,6 +42,7 @@ pub(super) fn waiting(
     WorkloadChange {
         time: Time(whole_seconds(time)),
         by,
+        change_cause: None,
         fields: Vec::new(),
         sources,
         outcome: Outcome::Waiting,
@@ -46,6 +51,26 @@ pub(super) fn waiting(
         witness: None,
         from: None,
         to: None,
+    }
+}
+
+/// Gives a new change the change-cause of its write. An annotation stays on its object through
+/// later edits, so a text that an earlier change of the same objects has is left out.
+pub(super) fn note_change_cause(
+    new: &mut WorkloadChange,
+    write: Option<&LastWrite>,
+    earlier: &[WorkloadChange],
+) {
+    let has_same_object = |old: &&WorkloadChange| {
+        let is_shared =
+            |source: &ChangedSource| new.sources.iter().any(|of| of.name == source.name);
+        old.sources.iter().any(is_shared) || !old.fields.is_empty() && !new.fields.is_empty()
+    };
+    let mut related = earlier.iter().filter(has_same_object);
+    let last = related.find_map(|old| old.change_cause.as_ref());
+    let text = write.and_then(|write| write.change_cause.as_ref());
+    if text.is_some() && text != last {
+        new.change_cause = text.cloned();
     }
 }
 

@@ -59,6 +59,7 @@ fn old_pods_are_replaced_one_at_a_time_until_a_successor_fails() {
     released.workload.template_write = Some(crate::observed::LastWrite {
         at: released.head.decided_at,
         tool: crate::observed::Tool::Helm,
+        change_cause: None,
     });
     // How many pods are evicted and deleted.
     #[rustfmt::skip]

@@ -19,7 +19,7 @@ use crate::{
     },
     status::account::{
         About, Reading,
-        history::{conclude, revision_of, roll_back},
+        history::{MAX_CHANGES, conclude, revision_of, roll_back},
         short_digest,
     },
 };
@@ -127,6 +127,7 @@ impl<'a> Changes<'a> {
                 },
                 ..edit::describe(facts, changed, None)
             },
+            (None, None) if let Some(first) = edit::first(facts) => first,
             (None, _) => return self.identify_newest(),
         };
         let edit = facts.independence().and_then(|found| found.edit.as_deref());
@@ -231,15 +232,26 @@ impl<'a> Changes<'a> {
         (change, self.kept(&[Some(0), published, proposed, rejected]))
     }
 
-    /// The changes at these positions, and the last failures.
+    /// The last changes, those at these positions, and the last failures.
     fn kept(self, current: &[Option<usize>]) -> Vec<WorkloadChange> {
         let mut room = 0..MAX_FAILURES;
-        let kept = self.all.into_iter().enumerate().filter(|(index, change)| {
-            let mut outcomes = change.earlier_outcomes.iter().chain([&change.outcome]);
-            current.contains(&Some(*index))
-                || outcomes.any(|outcome| outcome.is_failure()) && room.next().is_some()
-        });
-        kept.map(|(_, change)| change).collect()
+        let mut kept = Vec::new();
+        for (index, mut change) in self.all.into_iter().enumerate() {
+            let has_failed = change.outcome.is_failure()
+                || change
+                    .earlier_outcomes
+                    .iter()
+                    .any(|earlier| earlier.is_failure());
+            let is_needed = current.contains(&Some(index)) || has_failed && room.next().is_some();
+            if !is_needed {
+                // The names of a Secret's keys serve a repair, and do not belong in a lasting list.
+                change.forget_secret_keys();
+            }
+            if is_needed || index < MAX_CHANGES {
+                kept.push(change);
+            }
+        }
+        kept
     }
 }
 

@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_crds::{ChangedSource, DistributedConfig, WorkloadChange};
+use quorate_crds::{Account, ChangeOutcome, ChangedSource, DistributedConfig, WorkloadChange};
 use quorate_resolve::{
     SourceKind, SourceRef,
     difference::{ChangedKeys, Origins},
 };
 
-use super::Facts;
+use super::{Facts, shared_origins::maps_with};
 use crate::{
     Key,
     observed::{LastWrite, SourceChange, config_ref, versioned},
     status::{
-        account::history::{MAX_NAMES, waiting},
+        account::history::{MAX_NAMES, note_change_cause, waiting},
         truncated,
     },
 };
@@ -72,19 +72,59 @@ pub(super) fn describe(
     });
     let write =
         (write.map(|(_, write)| write)).filter(|write| earlier.is_none_or(|at| write.at >= at));
+    let edited = changed.keys().map(|(source, _)| source);
+    let described = described_write(facts, edited.filter(|source| rewritten.contains(source)));
+    let described = described.map(|(_, write)| write);
     let sources = changed
         .into_iter()
         .map(|((source, layer), keys)| ChangedSource {
             name: name(&source, &key),
-            origins: objects_behind(facts, &source, &keys, lacking),
+            origins: objects_behind(facts, &source, layer.as_deref(), &keys, lacking),
             layer,
             keys: first_keys(&keys),
         });
-    waiting(
+    let mut new = waiting(
         write.as_ref().map_or(facts.inputs.now, |write| write.at),
         write.map(|write| write.tool.to_string()),
         sources.take(MAX_NAMES).collect(),
-    )
+    );
+    let listed = facts.previous.map(Account::changes).unwrap_or_default();
+    note_change_cause(&mut new, described.as_ref(), listed);
+    new
+}
+
+/// The first revision is compared with nothing, so it is listed only if it has a change-cause.
+pub(super) fn first(facts: &Facts<'_>) -> Option<WorkloadChange> {
+    let shown = (facts.config.status.as_ref()).and_then(|status| status.revision);
+    if shown.is_some() || !facts.is_published() {
+        return None;
+    }
+    let all: Vec<_> = all_sources(facts).map(|(source, _)| source).collect();
+    let (source, write) = described_write(facts, all.iter())?;
+    let source = ChangedSource {
+        name: name(source, &Key::of(facts.config)),
+        layer: None,
+        origins: Vec::new(),
+        keys: Vec::new(),
+    };
+    Some(WorkloadChange {
+        outcome: ChangeOutcome::First,
+        change_cause: write.change_cause,
+        ..waiting(write.at, Some(write.tool.to_string()), vec![source])
+    })
+}
+
+/// The newest write with a change-cause. The readers of this status may have no right to read
+/// another namespace, so its objects do not count.
+fn described_write<'s>(
+    facts: &Facts<'_>,
+    sources: impl Iterator<Item = &'s SourceRef>,
+) -> Option<(&'s SourceRef, LastWrite)> {
+    let namespace = Key::of(facts.config).namespace;
+    let own = sources.filter(|source| source.namespace == namespace);
+    let writes = own.filter_map(|source| Some((source, last_write(facts, source)?)));
+    let described = writes.filter(|(_, write)| write.change_cause.is_some());
+    described.max_by_key(|(_, write)| write.at)
 }
 
 /// The objects that were edited behind a shared config, however many configs lie between. An
@@ -92,6 +132,7 @@ pub(super) fn describe(
 fn objects_behind(
     facts: &Facts<'_>,
     shared: &SourceRef,
+    layer: Option<&str>,
     keys: &BTreeSet<String>,
     lacking: Option<&WorkloadChange>,
 ) -> Vec<String> {
@@ -106,6 +147,13 @@ fn objects_behind(
         return Vec::new();
     };
     let mut objects = vec![name(&edited, &key)];
+    // If the last write has set none of the keys, it has removed an override, and is the only edit.
+    let maps = layer.and_then(|layer| maps_with(facts, shared, layer, keys));
+    let maps = maps
+        .filter(|maps| maps.contains(&edited))
+        .unwrap_or_default();
+    let others = maps.iter().filter(|map| **map != edited);
+    objects.extend(others.take(MAX_NAMES - 1).map(|map| name(map, &key)));
     let earlier = lacking.into_iter().flat_map(|change| &change.sources);
     let same = earlier.filter(|source| source.name == name(shared, &key));
     for object in same.flat_map(|source| &source.origins) {

@@ -10,6 +10,7 @@ mod edit;
 mod outputs;
 mod readers;
 mod secrets;
+mod shared_origins;
 mod state;
 mod users;
 mod uses;

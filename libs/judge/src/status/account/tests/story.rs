@@ -63,6 +63,7 @@ fn write(manager: &str, second: i64) -> LastWrite {
     LastWrite {
         at: time(second),
         tool: Tool::of(manager),
+        change_cause: None,
     }
 }
 

@@ -24,14 +24,14 @@ use crate::{
         LackingSource,
         account::{
             About, Reading,
-            history::{MAX_NAMES, conclude, revision_of, roll_back, waiting},
+            history::{
+                MAX_CHANGES, MAX_NAMES, conclude, note_change_cause, revision_of, roll_back,
+                waiting,
+            },
         },
         whole_seconds,
     },
 };
-
-/// The most changes that are kept.
-const MAX_CHANGES: usize = 10;
 
 /// The changes during one run, newest first.
 pub(super) struct Changes<'a> {
@@ -238,10 +238,18 @@ impl<'a> Changes<'a> {
             .max()
             .unwrap_or(self.facts.inputs.now);
         let by = write.map(|write| write.tool.to_string());
-        WorkloadChange {
+        let mut new = WorkloadChange {
             outcome,
             ..waiting(write.map_or(seen_at, |write| write.at), by, sources)
-        }
+        };
+        let writes = self.facts.findings.writes.iter();
+        let own = writes.filter(|(source, _)| is_among(&new.sources, &source.to_string()));
+        let described = own.filter(|(_, write)| write.change_cause.is_some());
+        let newest = described
+            .map(|(_, write)| write)
+            .max_by_key(|write| write.at);
+        note_change_cause(&mut new, newest, &self.changes);
+        new
     }
 
     /// Adds the present template and content, if they are new. Without `changed`, the sources are
@@ -355,6 +363,9 @@ impl<'a> Changes<'a> {
                 .last_write(&new.sources)
                 .filter(|_| new.fields.is_empty());
             new.by = of_sources.or(write).map(|write| write.tool.to_string());
+            if !new.fields.is_empty() {
+                note_change_cause(&mut new, write, &self.changes);
+            }
         }
         (new.from, new.to) = (Some(from), Some(to));
         new
