@@ -52,7 +52,8 @@ GO_CLIENTS := (for script in tests/interop/{kube-state-metrics,elect}/build.sh; 
 HELM_PROGRAM := hack/helm.sh >/dev/null
 # For a few tests, which would run these scripts themselves, and slow down others. Without what they
 # make, these tests fail or are skipped.
-FOR_FEW := for script in tests/{interop/{readers,openapi,watchers,watchers/chokidar},dashboard}/build.sh sdk/contract/{build,java}.sh hack/{faketime,helm3}.sh \
+FOR_FEW := for script in tests/{interop/{readers,openapi,editors,watchers,watchers/chokidar},dashboard}/build.sh \
+  sdk/contract/{build,java}.sh hack/{faketime,helm3}.sh \
   "hack/debian.sh prometheus promtool docker-registry skopeo lua5.1 uwsgi_python3" \
   "tests/cluster/node.sh check"; do $$script >/dev/null; done; true
 TOGETHER := hack/together.sh
@@ -298,7 +299,7 @@ manifest: ## writes the one-file install manifest to target/quorate.yaml
 	@charts/manifest.sh $(HELM_ARGS) >target/quorate.yaml.new && mv target/quorate.yaml.new target/quorate.yaml
 	@echo target/quorate.yaml
 
-crds: ## generates crds/*.yaml, their copy in the chart, and docs/reference/api.md from the types
+crds: ## generates crds/*.yaml, their copy in the chart, crds/schemas and docs/reference/api.md
 	$(CARGO) run -q -p quorate-crds --example crdgen crds docs/reference/api.md
 	cp crds/*.yaml charts/quorate/files/crds
 

@@ -1,5 +1,5 @@
-//! `crdgen FOLDER REFERENCE` writes the CRDs to the folder and the API reference to the file.
-//! Without arguments the CRDs go to standard output.
+//! `crdgen FOLDER REFERENCE` writes the CRDs to the folder, their JSON Schemas to its subfolder
+//! `schemas`, and the API reference to the file. Without arguments the CRDs go to standard output.
 use std::io::Write;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -9,6 +9,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         match &folder {
             Some(folder) => std::fs::write(folder.join(name), text)?,
             None => writeln!(std::io::stdout(), "---\n{text}")?,
+        }
+    }
+    if let Some(folder) = folder.map(|folder| folder.join("schemas")) {
+        std::fs::create_dir_all(&folder)?;
+        for (name, text) in quorate_crds::json_schemas() {
+            std::fs::write(folder.join(name), text)?;
         }
     }
     if let Some(file) = reference {

@@ -18,4 +18,5 @@ library htm/dist/htm.mjs | vendor htm.js
 (cd "$modules" && tail -n +1 preact/LICENSE htm/LICENSE) | vendor LICENSES.txt
 # Templates are wrapped by hand: unlike HTML, htm drops the space at a line break.
 node "$modules/prettier/bin/prettier.cjs" "$mode" --print-width 100 --log-level warn \
-  --embedded-language-formatting off cli/web/*.{js,css,html} cli/web/views tests/dashboard/*.js
+  --embedded-language-formatting off cli/web/*.{js,css,html} cli/web/views tests/dashboard/*.js \
+  tests/interop/editors/*.js

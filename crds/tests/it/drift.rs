@@ -27,6 +27,20 @@ fn generated_yaml_is_up_to_date() {
 }
 
 #[test]
+fn the_json_schemas_are_up_to_date() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("schemas");
+    let schemas = quorate_crds::json_schemas();
+    assert_eq!(fs::read_dir(&folder).unwrap().count(), schemas.len());
+    for (name, text) in schemas {
+        let stored = fs::read_to_string(folder.join(&name)).unwrap_or_default();
+        assert!(
+            stored == text,
+            "crds/schemas/{name} is outdated: run `make crds`"
+        );
+    }
+}
+
+#[test]
 fn the_api_reference_is_up_to_date() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/api.md");
     let stored = fs::read_to_string(file).unwrap_or_default();

@@ -4,4 +4,5 @@
 mod compat;
 mod counter;
 mod drift;
+mod editors;
 mod kstatus;
