@@ -53,6 +53,8 @@ fn role(verb: &str, resource: &str) -> Option<&'static str> {
         {
             "view"
         }
+        // Whoever only wants to look must not be told to become an editor.
+        "secrets" if reads => return None,
         "secrets" | "leases" | "configmaps" | "pods" | "deployments" | "statefulsets"
         | "daemonsets" => "edit",
         _ => return None,
@@ -98,6 +100,7 @@ mod tests {
     #[test]
     fn no_role_is_named_where_none_helps() {
         assert_eq!(refused("delete", "queueitems"), None);
+        assert_eq!(refused("get", "secrets"), None);
         assert_eq!(advice("leases \"job\" is forbidden: exceeded quota"), None);
     }
 }
