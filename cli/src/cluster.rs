@@ -81,6 +81,15 @@ impl Cluster {
         })
     }
 
+    /// The same connection for another namespace.
+    #[must_use]
+    pub fn within(&self, namespace: &str) -> Self {
+        Self {
+            namespace: namespace.to_owned(),
+            ..self.clone()
+        }
+    }
+
     /// The configs of the namespace.
     #[must_use]
     pub fn configs(&self) -> Api<DistributedConfig> {

@@ -40,6 +40,7 @@ mod shared;
 pub mod sources;
 #[cfg(test)]
 mod testing;
+mod values;
 
 use cluster::Cluster;
 use commands::{
@@ -118,11 +119,20 @@ pub async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) 
     match &options.command {
         Command::Status(options) => status::run(cluster, printer, options).await,
         Command::Watch(options) => watch::run(of_config(&options.name), options).await,
-        Command::Explain(options) => explain::run(cluster, printer, options).await,
-        Command::History(options) => history::run(cluster, printer, &options.name).await,
+        Command::Explain(options) => Box::pin(explain::run(cluster, printer, options)).await,
+        Command::History(options) => history::run(cluster, printer, options).await,
+        Command::Diff(args) if args.to_name.is_some() || args.other.is_given() => {
+            Box::pin(commands::compare::run(
+                cluster,
+                printer,
+                &options.target,
+                args,
+            ))
+            .await
+        }
         Command::Diff(options) => match &options.name {
             Some(name) if options.filename.is_empty() => diff::run(of_config(name), options).await,
-            _ => commands::preview::run(cluster, printer, options).await,
+            _ => Box::pin(commands::preview::run(cluster, printer, options)).await,
         },
         Command::Rollback(options) => rollback::rollback(of_config(&options.name), options).await,
         Command::Undo(options) => Box::pin(rollback::undo(of_config(&options.name), options)).await,

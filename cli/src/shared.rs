@@ -3,14 +3,14 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use quorate_crds::{DistributedConfig, names};
+use quorate_crds::{DistributedConfig, head::Head, names};
 use quorate_resolve::{
-    Bundle, Problem, Problems, SourceRef, Sources,
+    Problem, SourceRef, Sources,
     limits::MAX_HOPS,
-    shared::{Publication, SharedRef, wanted},
+    shared::{Publication, SharedFile, SharedRef, wanted},
 };
 
-use crate::{cluster::Cluster, exit::Result, resolver::resolve, revision_store};
+use crate::{cluster::Cluster, exit::Result, resolver::resolve_change, revision_store};
 
 /// Adds the published files that `sources` lacks, with the user's own permissions.
 ///
@@ -35,18 +35,31 @@ pub async fn read(
         // The config among the sources may be a manifest, which owns nothing.
         let owner = cluster.config(&reference.config.name).await?;
         let head = revision_store::verify(cluster, &owner, &secret, names::HEAD_TYPE)?;
-        let earlier = match Publication::earlier_revision(&head).filter(|_| reference.waits) {
-            Some(passed) => revision_store::revision(cluster, &owner, passed).await?,
-            None => None,
-        };
-        let published = Publication {
-            head,
-            earlier: earlier.map(|entry| entry.bundle),
-        };
-        let file = published.file(&owner, &reference);
+        let file = file(cluster, &owner, head, &reference).await?;
         sources.shared.insert(reference, file);
     }
     Ok(())
+}
+
+/// Takes a file from the published revision, or from the last one that has passed its trial.
+///
+/// # Errors
+/// Fails when that earlier revision cannot be read.
+pub async fn file(
+    cluster: &Cluster,
+    owner: &DistributedConfig,
+    head: Head,
+    reference: &SharedRef,
+) -> Result<std::result::Result<Arc<SharedFile>, Problem>> {
+    let earlier = match Publication::earlier_revision(&head).filter(|_| reference.waits) {
+        Some(passed) => revision_store::revision(cluster, owner, passed).await?,
+        None => None,
+    };
+    let published = Publication {
+        head,
+        earlier: earlier.map(|entry| entry.bundle),
+    };
+    Ok(published.file(owner, reference))
 }
 
 /// Adds the files that the configs among the sources read from each other, as if all had passed.
@@ -55,28 +68,18 @@ pub fn rendered(mut sources: Sources) -> Sources {
     let mut bundles = BTreeMap::new();
     for (reference, owner) in in_order(&sources) {
         let files = bundles.entry(reference.config.clone());
-        let files = files.or_insert_with(|| resolve(&owner, &sources));
-        add(&mut sources, reference, &owner, files.as_ref());
+        let files = files.or_insert_with(|| resolve_change(&owner, &sources, None));
+        let file = match files.as_ref().map_err(|problems| problems.0.first()) {
+            Ok(files) => reference.pick_resolved(&owner, files),
+            Err(Some(first)) => Err(Problem::new(
+                first.kind,
+                format!("{} cannot be rendered: {first}", reference.config),
+            )),
+            Err(None) => Err(reference.unpublished()),
+        };
+        sources.shared.insert(reference, file);
     }
     sources
-}
-
-/// Adds a file as its config renders it.
-pub fn add(
-    sources: &mut Sources,
-    reference: SharedRef,
-    owner: &DistributedConfig,
-    files: std::result::Result<&Bundle, &Problems>,
-) {
-    let file = match files.map_err(|problems| problems.0.first()) {
-        Ok(files) => reference.pick(owner, files),
-        Err(Some(first)) => Err(Problem::new(
-            first.kind,
-            format!("{} cannot be rendered: {first}", reference.config),
-        )),
-        Err(None) => Err(reference.unpublished()),
-    };
-    sources.shared.insert(reference, file);
 }
 
 /// The files that configs read, each with its owner, and after those that this owner reads.

@@ -23,18 +23,7 @@ use crate::{
 /// # Errors
 /// Fails when an object cannot be read, and names it.
 pub async fn fetch_all(cluster: &Cluster, config: &DistributedConfig) -> Result<Sources, CliError> {
-    complete(cluster, config, Sources::default()).await
-}
-
-/// Reads those that `sources` lacks.
-///
-/// # Errors
-/// Fails when an object cannot be read, and names it.
-pub async fn complete(
-    cluster: &Cluster,
-    config: &DistributedConfig,
-    mut sources: Sources,
-) -> Result<Sources, CliError> {
+    let mut sources = Sources::default();
     loop {
         let missing = required(config, &sources);
         if missing.is_empty() {
@@ -103,38 +92,6 @@ async fn select(
     Ok(())
 }
 
-/// Whether a config selects one of the given ConfigMaps, with its new labels or with those in the
-/// cluster.
-///
-/// # Errors
-/// Fails when such a ConfigMap cannot be read.
-pub async fn selects_any(
-    cluster: &Cluster,
-    config: &DistributedConfig,
-    given: &Sources,
-) -> Result<bool, CliError> {
-    for selection in selections(config).unwrap_or_default() {
-        for (reference, new) in &given.labelled {
-            if selection.selects(reference, &new.labels) {
-                return Ok(true);
-            }
-            if selection.covers(&reference.namespace) {
-                let api: Api<ConfigMap> =
-                    Api::namespaced(cluster.client.clone(), &reference.namespace);
-                let live = call(
-                    &format!("get {reference}"),
-                    api.get_metadata_opt(&reference.name),
-                )
-                .await?;
-                if live.is_some_and(|live| selection.selects(reference, live.labels())) {
-                    return Ok(true);
-                }
-            }
-        }
-    }
-    Ok(false)
-}
-
 /// Reads the keys of a ConfigMap or Secret.
 ///
 /// # Errors
@@ -146,7 +103,7 @@ pub async fn keys(cluster: &Cluster, reference: &SourceRef) -> Result<Arc<Keys>,
     keys.ok_or_else(|| CliError::not_found(format!("{reference} does not exist")))
 }
 
-async fn fetch(
+pub(crate) async fn fetch(
     cluster: &Cluster,
     reference: &SourceRef,
     sources: &mut Sources,

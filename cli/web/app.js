@@ -4,11 +4,18 @@ import { takeToken, useFetched, useListened, useOutage } from "./api.js";
 import { Icon, Problems, html } from "./ui.js";
 import { useLayoutEffect, useRef } from "./vendor/hooks.js";
 import { render } from "./vendor/preact.js";
+import { Compare } from "./views/compare.js";
 import { Config } from "./views/config.js";
 import { Configs } from "./views/configs.js";
 import { Counters, Locks, Queues } from "./views/coordination.js";
 
-const PAGES = { configs: Configs, locks: Locks, counters: Counters, queues: Queues };
+const PAGES = {
+  configs: Configs,
+  compare: Compare,
+  locks: Locks,
+  counters: Counters,
+  queues: Queues,
+};
 
 function App() {
   const route = useListened("hashchange", () => location.hash);
@@ -31,7 +38,7 @@ function App() {
   `;
   const page = name
     ? html`<${Config} key=${path} ...${{ path, namespace, name, tab }} />`
-    : html`<${PAGES[kind]} />`;
+    : html`<${PAGES[kind]} session=${session} />`;
   return html`
     <header class="side">
       <p class="brand">

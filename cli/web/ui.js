@@ -9,6 +9,7 @@ export const html = htm.bind(h);
 
 const ICONS = {
   configs: "M12 3 3 8l9 5 9-5zM3 12.5l9 5 9-5M3 17l9 5 9-5",
+  compare: "M4 4h6v16H4zM14 4h6v16h-6z",
   locks: "M5 11h14v10H5zM8 11V7a4 4 0 0 1 8 0v4",
   counters: "M4 9h17M3 15h17M10 3 8 21M16 3l-2 18",
   queues: "M4 6v12M9 6v12M14 12h8M18 8l4 4-4 4",
@@ -154,14 +155,16 @@ export const TableCard = ({ title, columns, rows }) =>
   rows?.length > 0 &&
   html`<${Card} title=${title}><${Table} label=${title} columns=${columns} rows=${rows} /><//>`;
 
-/** The page of one kind: a live table with a filter. */
-export function ListPage({ kind, lead, columns, summary, order, keywords }) {
+/** The page of one kind: a live table with a filter. `below` shows more results for the filter. */
+export function ListPage({ kind, lead, columns, summary, order, keywords, below, prompt }) {
   const { data, problems } = useLive(kind);
   const [filter, setFilter] = useState("");
   const id = (item) => `${item.namespace}/${item.name}`;
   const rows = (data?.items ?? []).filter((item) => matches(filter, id(item), keywords?.(item)));
   if (order) rows.sort((a, b) => order(a) - order(b));
-  const none = data ? `There are no ${filter && "such "}${kind}.` : "Loading…";
+  const none = data
+    ? `There are no ${filter && "such "}${kind}${filter && below ? " by name or state" : ""}.`
+    : "Loading…";
   const body = rows.length
     ? html`<${Table} label=${kind} columns=${columns} rows=${rows} id=${id} />`
     : !problems.length && html`<${Empty}>${none}<//>`;
@@ -171,10 +174,11 @@ export function ListPage({ kind, lead, columns, summary, order, keywords }) {
         <h1 class="kind">${kind}</h1>
         <p class="muted">${lead}</p>
       </div>
-      <${Filter} label="Filter ${kind}" onText=${setFilter} />
+      <${Filter} label=${prompt ?? `Filter ${kind}`} onText=${setFilter} />
     </header>
     <${Problems} problems=${problems} />
     ${data?.items.length > 0 && summary?.(data.items)}
     ${body && html`<div class="card">${body}</div>`}
+    ${below?.(filter)}
   `;
 }

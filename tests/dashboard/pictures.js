@@ -3,6 +3,7 @@
 import { recent, stage, stageHalt, stagedDashboard } from "./accounts.js";
 import { WIDE, browser, go, open, shows } from "./browser.js";
 import { Namespace } from "./cluster.js";
+import { environments } from "./environments.js";
 import { showcase } from "./shop.js";
 
 const shop = await Namespace.create("shop");
@@ -40,4 +41,12 @@ await take("queues", "queues", /3 of 50/, { height: 420 });
 await take("rollout", checkout, /left to bake.*oneClick.*eu-west-1c.*Passed/, { height: 1335 });
 await take("narrow", checkout, /left to bake/, { width: 390, height: 950, colorScheme: "dark" });
 await take("confirm", checkout, /left to bake/, { height: 840, click: "Abort" });
+
+const [staging, production] = [await Namespace.create("stage"), await Namespace.create("prod")];
+await environments(staging, production);
+await page.goto(`${(await staging.dashboard("-A", "--to-namespace=prod")).url}`);
+await page.getByRole("searchbox").fill("timeout=5");
+await take("search", "configs", /searched/, { height: 680 });
+await page.goto(`${(await staging.dashboard("--to-namespace=prod")).url}`);
+await take("compare", "compare", /Only in/, { height: 520 });
 await browser.close();

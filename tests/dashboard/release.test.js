@@ -46,6 +46,9 @@ async function running(name) {
   await shop.report(pod, true);
   await go(page, `configs/${shop.name}/deployment-${name}`);
   await shows(page, new RegExp(`${name}$`), "h1");
+  await page.getByRole("link", { name: "The values in its ConfigMaps" }).click();
+  await shows(page, new RegExp(`/POOL_SIZE "16" ConfigMap \\S+/${name}`), "tbody");
+  await page.locator("h1 a").click();
   await shows(page, /./, ".title .phase.good");
   return pod;
 }

@@ -10,7 +10,7 @@ use super::{
     layout::{COLUMNS, wrap},
     view::StatusView,
 };
-use crate::format::{Cell, Style, Tone, age, table};
+use crate::format::{Cell, Style, Tone, age, printable, table};
 
 /// Lists workloads, or else configs. Those that need a person come first.
 pub fn subjects(
@@ -95,9 +95,21 @@ pub fn subjects(
     table(style, head, &all.into_iter().map(row).collect::<Vec<_>>())
 }
 
-/// The changes, newest first. A failure has its cause below it.
+/// The changes, newest first.
 pub fn changes(style: Style, changes: &[WorkloadChange], now: Timestamp) -> String {
-    let row = |change: &WorkloadChange| {
+    let rows = changes.iter().map(|change| (Vec::new(), change));
+    changes_of(style, &[], &rows.collect::<Vec<_>>(), now)
+}
+
+/// The same with further first columns. The change-cause and the cause of a failure stand below
+/// their change.
+pub fn changes_of(
+    style: Style,
+    first_columns: &[&str],
+    changes: &[(Vec<Cell>, &WorkloadChange)],
+    now: Timestamp,
+) -> String {
+    let row = |(first, change): &(Vec<Cell>, &WorkloadChange)| {
         let outcomes = change.earlier_outcomes.iter().chain([&change.outcome]);
         let outcomes: Vec<_> = outcomes.map(ToString::to_string).collect();
         let tone = match change.outcome {
@@ -107,33 +119,54 @@ pub fn changes(style: Style, changes: &[WorkloadChange], now: Timestamp) -> Stri
             _ => Tone::Faint,
         };
         let what = Some(brief(style, change)).filter(|what| !what.is_empty());
-        vec![
+        let revision = change.to.as_ref().and_then(|to| to.revision);
+        let mut cells = first.clone();
+        cells.extend([
             Cell::from(change.time.0.strftime("%F %R").to_string()),
             age(change.time.0, now).into(),
             change.by.as_deref().unwrap_or("-").into(),
             what.as_deref().unwrap_or("-").into(),
             Cell::toned(outcomes.join(", then "), tone),
-        ]
+            revision
+                .map(|number| number.to_string())
+                .unwrap_or_default()
+                .into(),
+        ]);
+        cells
     };
     let rows: Vec<_> = changes.iter().map(row).collect();
-    let text = table(
-        style,
-        &["TIME (UTC)", "AGE", "BY", "CHANGE", "OUTCOME"],
-        &rows,
-    );
-    let causes = [None]
-        .into_iter()
-        .chain(changes.iter().map(|change| change.cause.as_ref()));
-    let with_cause = |(row, cause): (&str, Option<&String>)| {
-        let lines = cause
-            .into_iter()
-            .flat_map(|cause| wrap(&format!("Cause: {cause}"), COLUMNS - 4));
-        lines.fold(row.to_owned(), |text, line| format!("{text}    {line}\n"))
-    };
-    text.split_inclusive('\n')
-        .zip(causes)
-        .map(with_cause)
-        .collect()
+    let own = ["TIME (UTC)", "AGE", "BY", "CHANGE", "OUTCOME", "REVISION"];
+    let head = [first_columns, &own].concat();
+    let text = table(style, style.columns(&head, 1), &rows);
+    let details = changes.iter().map(|(_, change)| details(style, change));
+    let rows = text
+        .split_inclusive('\n')
+        .zip([Vec::new()].into_iter().chain(details));
+    let mut all = String::new();
+    for (row, details) in rows {
+        all += row;
+        for line in details
+            .iter()
+            .flat_map(|text| wrap(&printable(text), COLUMNS - 4))
+        {
+            all += &format!("    {line}\n");
+        }
+    }
+    all
+}
+
+/// What a row has no room for. It names three sources with three keys each, and `-o wide` the rest.
+fn details(style: Style, change: &WorkloadChange) -> Vec<String> {
+    let is_cut = change.fields.len() + change.sources.len() > 3
+        || change.sources.iter().any(|source| source.keys.len() > 3);
+    let cut = change.sources.iter().filter(|_| is_cut && style.wide);
+    let keys = cut.map(|source| format!("{}: {}", source.name, source.keys.join(", ")));
+    let commit = change
+        .change_cause
+        .iter()
+        .map(|text| format!("Change-cause: {text}"));
+    let cause = change.cause.iter().map(|cause| format!("Cause: {cause}"));
+    keys.chain(commit).chain(cause).collect()
 }
 
 /// Names a change in a cell. The object implies the layer, which only `-o wide` has room for.

@@ -10,7 +10,8 @@ use crate::{
     exit::{CliError, Result},
     protection::{self, Inventory},
     resolver::resolve,
-    revision_store, sources,
+    revision_store,
+    values::{explanation::name_of, trace},
 };
 
 /// The files that differ, even if validation refuses them. There are none if the sources do not
@@ -28,8 +29,16 @@ pub async fn difference(cluster: &Cluster, config: &DistributedConfig) -> Result
 
 async fn files(cluster: &Cluster, config: &DistributedConfig) -> Result<Option<Bundle>> {
     let Some(spec) = &config.spec.workload else {
-        let sources = sources::fetch_all(cluster, config).await?;
-        return Ok((unvalidated(config).iter()).find_map(|lenient| resolve(lenient, &sources).ok()));
+        let traced = trace(cluster, config).await?;
+        let unknown: Vec<_> = traced.unknown().iter().map(name_of).collect();
+        if !unknown.is_empty() {
+            return Err(CliError::new(format!(
+                "you may not read {}",
+                unknown.join(", ")
+            )));
+        }
+        let sources = &traced.sources;
+        return Ok((unvalidated(config).iter()).find_map(|lenient| resolve(lenient, sources).ok()));
     };
     let workload = protection::read(cluster, &spec.reference()).await?;
     let sources = Inventory::read(cluster, &workload).await?;

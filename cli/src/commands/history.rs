@@ -1,5 +1,9 @@
 //! `history`: the changes with their outcomes, and the kept revisions, newest first.
 
+mod timeline;
+
+use std::time::Duration;
+
 use jiff::Timestamp;
 use kube::ResourceExt;
 use quorate_crds::{Account, DistributedConfig, RolledBack, WorkloadChange};
@@ -11,6 +15,7 @@ use crate::{
     commands::status::{describe_rollback, head_annotations},
     exit::{Exit, Result},
     format::{Cell, Style, Tone, age, printable, short_hash, table},
+    options::HistoryArgs,
     printer::Printer,
     revision_store::HeadAnnotations,
 };
@@ -37,6 +42,9 @@ pub struct History {
     /// Whether those leave nothing out that the revisions would show.
     #[serde(skip)]
     has_all_changes: bool,
+    /// Whether `--since` has left out the earlier ones.
+    #[serde(skip)]
+    is_filtered: bool,
 }
 
 /// One revision.
@@ -63,9 +71,21 @@ pub struct RevisionEntry {
 ///
 /// # Errors
 /// Fails when the config does not exist, or the API server fails.
-pub async fn run(cluster: &Cluster, printer: Printer, name: &str) -> Result {
+pub async fn run(cluster: &Cluster, printer: Printer, options: &HistoryArgs) -> Result {
+    let since = options.since.map(|span| {
+        let start = Timestamp::now().checked_sub(Duration::from(span));
+        start.unwrap_or(Timestamp::MIN)
+    });
+    let Some(name) = &options.name else {
+        return timeline::run(cluster, printer, options, since).await;
+    };
     let config = cluster.config(name).await?;
-    let history = summarize(&config, &head_annotations(cluster, name).await);
+    let mut history = summarize(&config, &head_annotations(cluster, name).await);
+    if let Some(since) = since {
+        (history.changes).retain(|change| timeline::last_event(&config, change) >= since);
+        history.revisions.retain(|entry| entry.time >= since);
+        history.is_filtered = true;
+    }
     printer.print(&history, |style| text(style, &history, Timestamp::now()))?;
     Ok(Exit::Ok)
 }
@@ -121,6 +141,7 @@ pub(super) fn summarize(config: &DistributedConfig, head: &HeadAnnotations) -> H
         rolled_back,
         candidate: status.candidate.as_ref().map(describe_rollout),
         has_all_changes: config.spec.workload.is_some() && !changes.iter().any(has_earlier_changes),
+        is_filtered: false,
         changes,
     }
 }
@@ -169,9 +190,14 @@ fn revisions_text(style: Style, history: &History, now: Timestamp) -> String {
         .collect();
     let mut text = if rows.is_empty() {
         format!(
-            "{}/{}: nothing is published yet\n",
+            "{}/{}: {}\n",
             printable(&history.namespace),
-            printable(&history.name)
+            printable(&history.name),
+            if history.is_filtered {
+                "nothing was published in that time"
+            } else {
+                "nothing is published yet"
+            }
         )
     } else {
         table(

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_crds::{DistributedConfigSpec, Rollout, field_path};
-use quorate_resolve::{Bundle, ProblemKind, SourceRef, Sources, merge, output, required};
+use quorate_crds::{DistributedConfigSpec, Output, Rollout, field_path};
+use quorate_resolve::{ProblemKind, Resolution, SourceRef, Sources, merge, output, required};
 use serde::Serialize;
 
 use crate::{
@@ -21,6 +21,7 @@ use crate::{
     printer::{Printer, note},
     protection,
     resolver::resolve_change,
+    values::explanation::name_of,
 };
 
 /// The result of `lint`.
@@ -55,7 +56,7 @@ pub struct Diagnostic {
 /// # Errors
 /// Fails when a file cannot be read, or no file has a config.
 pub fn run(printer: Printer, namespace: &str, options: &options::LintArgs) -> Result {
-    let texts = files::read(&options.manifests.filename)?;
+    let texts = files::read_tree(&options.manifests.filename, options.recursive)?;
     let (report, notes) = check_with_pods(&texts, namespace, options.allow_missing);
     if report.configs == 0 && report.problems.is_empty() {
         return Err(CliError::not_found("the files have no DistributedConfig"));
@@ -101,14 +102,14 @@ pub fn check(
     allow_missing: bool,
 ) -> (LintReport, Vec<String>) {
     let manifests = Manifests::of(texts, namespace);
-    let (sources, unread) = manifests.sources();
+    let (mut sources, unread) = manifests.sources();
+    sources.unknown.allows_missing = allow_missing;
     let sources = crate::shared::rendered(sources);
     let mut findings = manifests.findings.clone();
     findings.extend(unread);
     let mut linter = Linter {
         manifests: &manifests,
         sources,
-        allow_missing,
         notes: Vec::new(),
         past_a_limit: BTreeSet::new(),
         warnings: Vec::new(),
@@ -200,8 +201,6 @@ pub(super) fn line(finding: &Finding, texts: &[ManifestText]) -> Diagnostic {
 struct Linter<'m> {
     manifests: &'m Manifests,
     sources: Sources,
-    /// Whether references to missing objects are accepted.
-    allow_missing: bool,
     /// The parts that could not be checked.
     notes: Vec<String>,
     /// The configs that the worker process could not finish.
@@ -249,19 +248,22 @@ impl Linter<'_> {
             return findings;
         }
         let absent = required(&config, &self.sources);
-        if self.allow_missing && !absent.is_empty() {
-            let names: BTreeSet<String> = absent.iter().map(ToString::to_string).collect();
-            let names: Vec<String> = names.into_iter().collect();
+        // A malformed source has a problem of its own.
+        let exists = |source: &_| self.manifests.find(source).is_some();
+        let ignores_missing = !absent.is_empty() && absent.iter().all(exists);
+        let resolved = resolve_change(&config, &self.sources, None);
+        if let Some(done) = resolved
+            .as_ref()
+            .ok()
+            .filter(|done| !done.notes.unknown.is_empty())
+        {
+            let names: Vec<_> = done.notes.unknown.iter().map(name_of).collect();
             self.notes.push(format!(
-                "{}: the merged value is not checked, since {} is missing",
+                "{}: checked without {}, which the manifests lack",
                 object.reference,
                 names.join(", ")
             ));
         }
-        // A malformed source has a problem of its own.
-        let exists = |source: &_| self.manifests.find(source).is_some();
-        let ignores_missing = self.allow_missing || !absent.is_empty() && absent.iter().all(exists);
-        let resolved = resolve_change(&config, &self.sources, None);
         for warning in resolved.iter().flat_map(|done| &done.notes.warnings) {
             let located = locate::locate(warning, object, &config, self.manifests);
             self.warnings.push(Finding {
@@ -269,10 +271,7 @@ impl Linter<'_> {
                 ..object.finding(located.position, warning.to_string())
             });
         }
-        for violation in output_violations(
-            &config.spec,
-            resolved.as_ref().ok().map(|done| &done.bundle),
-        ) {
+        for violation in output_violations(&config.spec, resolved.as_ref().ok()) {
             findings.push(violation_finding(object, &violation));
         }
         let Err(problems) = resolved else {
@@ -318,7 +317,10 @@ pub(super) fn not_offline(object: &Object, spec: &DistributedConfigSpec) -> Opti
 }
 
 /// The first problem of each output. Without the files, only their paths are checked.
-fn output_violations(spec: &DistributedConfigSpec, files: Option<&Bundle>) -> Vec<Violation> {
+fn output_violations(
+    spec: &DistributedConfigSpec,
+    resolved: Option<&Resolution>,
+) -> Vec<Violation> {
     let violations = spec.outputs.iter().enumerate().filter_map(|(index, of)| {
         let mut paths = of
             .files
@@ -328,7 +330,7 @@ fn output_violations(spec: &DistributedConfigSpec, files: Option<&Bundle>) -> Ve
         let unknown = paths.find(|path| spec.files.iter().all(|file| file.path != **path));
         let error = match unknown.filter(|_| spec.files_from.is_empty()) {
             Some(path) => output::ContentError::NoFile(path.clone()),
-            None => output::keys(spec, of, files?).err()?,
+            None => output_problem(spec, of, resolved?)?,
         };
         Some(Violation {
             path: vec!["spec".into(), "outputs".into(), index.to_string()],
@@ -336,6 +338,17 @@ fn output_violations(spec: &DistributedConfigSpec, files: Option<&Bundle>) -> Ve
         })
     });
     violations.collect()
+}
+
+/// Why an output cannot be made. A file that an unknown source would give is not missing.
+pub(super) fn output_problem(
+    spec: &DistributedConfigSpec,
+    of: &Output,
+    resolved: &Resolution,
+) -> Option<output::ContentError> {
+    let error = output::keys(spec, of, &resolved.bundle).err()?;
+    let is_missing = matches!(error, output::ContentError::NoFile(_));
+    (!is_missing || resolved.notes.unknown.is_empty()).then_some(error)
 }
 
 /// Whether a violation was reported at this path, or at the layer or file that contains it.
@@ -891,7 +904,7 @@ mod tests {
         assert_eq!(
             notes,
             [
-                "DistributedConfig shop/web: the merged value is not checked, since ConfigMap shop/web-eu is missing"
+                "DistributedConfig shop/web: checked without ConfigMap shop/web-eu, which the manifests lack"
             ]
         );
     }

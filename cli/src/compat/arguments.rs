@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use clap::{CommandFactory, FromArgMatches, Subcommand};
 
 use crate::{
-    options::{ClusterQuorumCommand, Command, Members, Options, Target, groups},
+    options::{ClusterQuorumCommand, Command, Members, Options, Target, examples, groups},
     printer::note,
 };
 
@@ -65,7 +65,7 @@ fn command() -> clap::Command {
         .mut_subcommand("completion", |command| command.visible_alias("completions"))
         .mut_subcommand("lock", |lock| lock.mut_subcommand("run", run))
         .subcommand(members);
-    groups::grouped(program)
+    groups::grouped(examples::added(program))
 }
 
 #[cfg(test)]

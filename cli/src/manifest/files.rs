@@ -25,6 +25,14 @@ pub struct ManifestText {
 /// # Errors
 /// Fails when a file does not exist, is not text, or is too large.
 pub fn read(names: &[PathBuf]) -> Result<Vec<ManifestText>> {
+    read_tree(names, false)
+}
+
+/// Like [`read`], and with `is_recursive` also the files in subfolders.
+///
+/// # Errors
+/// Those of [`read`].
+pub fn read_tree(names: &[PathBuf], is_recursive: bool) -> Result<Vec<ManifestText>> {
     let mut texts = Vec::new();
     for name in names {
         if name == Path::new("-") {
@@ -33,7 +41,7 @@ pub fn read(names: &[PathBuf]) -> Result<Vec<ManifestText>> {
                 text: text("<stdin>", io::stdin().lock())?,
             });
         } else if name.is_dir() {
-            for path in manifests_in(name)? {
+            for path in manifests_in(name, is_recursive)? {
                 texts.push(file(&path)?);
             }
         } else {
@@ -43,22 +51,37 @@ pub fn read(names: &[PathBuf]) -> Result<Vec<ManifestText>> {
     Ok(texts)
 }
 
-/// The manifests of a folder, sorted by name. Subfolders are ignored, as by kubectl.
-fn manifests_in(folder: &Path) -> Result<Vec<PathBuf>> {
-    let failed = |error: io::Error| CliError::new(format!("{}: {error}", folder.display()));
-    let paths = fs::read_dir(folder)
-        .map_err(failed)?
-        .map(|entry| entry.map(|entry| entry.path()));
-    let mut paths = paths.collect::<io::Result<Vec<_>>>().map_err(failed)?;
-    paths.retain(|path| {
-        let extension = path.extension().and_then(|extension| extension.to_str());
-        matches!(extension, Some("yaml" | "yml" | "json")) && path.is_file()
-    });
+/// The manifests of a folder, sorted by path. Hidden subfolders such as `.github` have none, and a
+/// link to a folder could lead in a circle, so both are skipped.
+fn manifests_in(root: &Path, is_recursive: bool) -> Result<Vec<PathBuf>> {
+    let (mut paths, mut folders) = (Vec::new(), vec![root.to_owned()]);
+    let mut has_subfolders = false;
+    while let Some(folder) = folders.pop() {
+        let failed = |error: io::Error| CliError::new(format!("{}: {error}", folder.display()));
+        for entry in fs::read_dir(&folder).map_err(failed)? {
+            let entry = entry.map_err(failed)?;
+            let path = entry.path();
+            let is_hidden = entry.file_name().to_string_lossy().starts_with('.');
+            let extension = path.extension().and_then(|extension| extension.to_str());
+            if entry.file_type().map_err(failed)?.is_dir() && !is_hidden {
+                has_subfolders = true;
+                folders.extend(is_recursive.then_some(path));
+            } else if matches!(extension, Some("yaml" | "yml" | "json")) && path.is_file() {
+                paths.push(path);
+            }
+        }
+    }
     paths.sort();
     if paths.is_empty() {
+        let has_unread = has_subfolders && !is_recursive;
+        let remark = if has_unread {
+            " outside its subfolders"
+        } else {
+            ""
+        };
         return Err(CliError::not_found(format!(
-            "{} has no .yaml, .yml or .json files",
-            folder.display()
+            "{} has no .yaml, .yml or .json files{remark}",
+            root.display()
         )));
     }
     Ok(paths)

@@ -286,7 +286,11 @@ impl Object {
                 position: entry.position,
             });
         }
-        let mut value = self.node.value();
+        self.keys_in(self.node.value())
+    }
+
+    /// The same for another version of this object.
+    pub(crate) fn keys_in(&self, mut value: serde_json::Value) -> Result<Keys, DecodeError> {
         // A template gives `KEY:` for an unset value, which the API server stores as empty.
         for field in ["data", "binaryData", "stringData"] {
             let keys = value.get_mut(field).and_then(|keys| keys.as_object_mut());

@@ -207,6 +207,7 @@ impl Command {
                 WorkloadKind::DaemonSet => "daemonset.apps",
                 _ => "deployment.apps",
             }),
+            Self::History(options) if options.name.is_none() => None,
             Self::Status(_) | Self::Watch(_) | Self::History(_) | Self::Render(_) => Some(CONFIGS),
             _ if self.writes_a_config() => Some(CONFIGS),
             _ => None,
@@ -238,16 +239,18 @@ impl Command {
     pub(crate) const fn config_mut(&mut self) -> Option<&mut String> {
         match self {
             Self::Status(options) => options.name.as_mut(),
+            // A comparison looks a workload up on each of its sides.
+            Self::Diff(options) if options.to_name.is_some() || options.other.is_given() => None,
             Self::Diff(options) => options.name.as_mut(),
             Self::Watch(options) => Some(&mut options.name),
-            Self::Explain(options) => Some(&mut options.name),
+            Self::Explain(options) => options.name.as_mut(),
+            Self::History(options) => options.name.as_mut(),
             Self::Rollback(options) => Some(&mut options.name),
             Self::Undo(options) => Some(&mut options.name),
             Self::Promote(options) => Some(&mut options.name),
-            Self::History(options)
-            | Self::Allow(options)
-            | Self::Gates(options)
-            | Self::Pause(options) => Some(&mut options.name),
+            Self::Allow(options) | Self::Gates(options) | Self::Pause(options) => {
+                Some(&mut options.name)
+            }
             Self::Unpin(options)
             | Self::Abort(options)
             | Self::Retry(options)

@@ -6,7 +6,7 @@ use clap::Command;
 const GROUPS: [(&str, &str); 7] = [
     (
         "Commands to protect a workload, and to see what happens",
-        "protect status watch history diff gates dashboard",
+        "protect status watch explain history diff gates dashboard",
     ),
     (
         "Commands to act on a change",
@@ -14,7 +14,7 @@ const GROUPS: [(&str, &str); 7] = [
     ),
     (
         "Commands for configs that a sidecar delivers",
-        "import adopt explain pause resume",
+        "import adopt pause resume",
     ),
     (
         "Commands for manifests, without a cluster",

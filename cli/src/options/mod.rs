@@ -5,9 +5,11 @@
 mod cluster_quorum;
 mod coordination;
 mod dev;
+pub(crate) mod examples;
 mod global;
 pub(crate) mod groups;
 mod migration;
+mod questions;
 mod queue;
 mod recovery;
 
@@ -28,6 +30,7 @@ pub use dev::DevArgs;
 pub use global::{DryRun, ListArgs, Output, Target};
 pub(crate) use migration::workload_ref;
 pub use migration::{AdoptArgs, ImportArgs, ProtectArgs, Source, Workload, WorkloadKind};
+pub use questions::{DiffArgs, ExplainArgs, HistoryArgs, OtherEnvironment};
 pub use queue::{
     DeadLetterArgs, QueueArgs, QueueCommand, QueueExtendArgs, QueuePeekArgs, QueuePurgeArgs,
     QueueReceiveArgs, QueueReleaseArgs, QueueSendArgs, ReceiptArgs,
@@ -84,11 +87,11 @@ pub enum Command {
     Status(StatusArgs),
     /// Follow a change to its end: exit code 0 if it runs, and 3 if it was stopped.
     Watch(WatchArgs),
-    /// Show which layer sets each value, and which layers it overrides.
+    /// Show where each value comes from and what it overrides, or search all configs.
     Explain(ExplainArgs),
     /// List the last changes: when, by whom, what, and how each has ended.
-    History(ConfigArgs),
-    /// Compare two revisions, or preview manifests. Values of Secrets are never shown.
+    History(HistoryArgs),
+    /// Compare revisions or environments, or preview manifests. Secrets are not shown.
     Diff(DiffArgs),
     /// Show workloads, configs, locks, counters and queues live in your browser.
     Dashboard(DashboardArgs),
@@ -257,6 +260,10 @@ pub struct DashboardArgs {
     /// Port on 127.0.0.1; by default a free one.
     #[arg(long)]
     pub port: Option<u16>,
+
+    /// The environment that the page Compare shows beside this one.
+    #[command(flatten)]
+    pub other: OtherEnvironment,
 }
 
 /// How long to follow a rollout.
@@ -282,44 +289,6 @@ pub struct WatchArgs {
     /// The timeout.
     #[command(flatten)]
     pub limit: TimeoutArgs,
-}
-
-/// Arguments of explain.
-#[derive(Args, Clone, Debug)]
-pub struct ExplainArgs {
-    /// Name of the config, or a protected workload such as deployment/web.
-    #[arg(value_parser = global::config_name)]
-    pub name: String,
-
-    /// Key, as /server/port or server.port, to list with everything below it. By default all keys.
-    pub key: Option<String>,
-}
-
-/// Arguments of diff.
-#[derive(Args, Clone, Debug)]
-pub struct DiffArgs {
-    /// Name of the config, or a protected workload such as deployment/web. With -f, by default
-    /// every config that the manifests affect.
-    #[arg(value_parser = global::config_name, required_unless_present = "filename")]
-    pub name: Option<String>,
-
-    /// Show what applying these manifests would publish, and to which pods: a file, a folder, or -
-    /// for standard input. Can be repeated.
-    #[arg(short, long, conflicts_with_all = ["from", "to"])]
-    pub filename: Vec<PathBuf>,
-
-    /// Older side: a revision number, previous, current, candidate or rejected. By default
-    /// previous, or current if the newer side is one of the last two.
-    #[arg(long)]
-    pub from: Option<Side>,
-
-    /// Newer side: a revision number, previous, current, candidate or rejected. By default current.
-    #[arg(long)]
-    pub to: Option<Side>,
-
-    /// Exit with code 5 if there are differences.
-    #[arg(long)]
-    pub exit_code: bool,
 }
 
 /// One side of a diff.
@@ -476,10 +445,14 @@ pub struct LintArgs {
     #[command(flatten)]
     pub manifests: ManifestArgs,
 
-    /// Accept references to objects that are missing in the manifests. Whatever depends on them is
-    /// not checked.
+    /// Accept references to objects that are missing in the manifests. All that does not depend on
+    /// them is checked, and a violation that they could cure is a warning.
     #[arg(long)]
     pub allow_missing: bool,
+
+    /// Also read the subfolders of a folder, except hidden ones.
+    #[arg(short = 'R', long)]
+    pub recursive: bool,
 }
 
 /// Arguments of inject.

@@ -457,8 +457,11 @@ async fn missing_permissions_are_reported() {
         ],
     );
     let output = env.run_as(&reader, "explain web").await;
-    assert_eq!(output.code, 1);
-    assert_contains(&output.err, &["get Secret rights/web.quorate", "forbidden"]);
+    assert_eq!(output.code, 0, "{output:?}");
+    assert_contains(
+        &output.out,
+        &["8080 (?)", "UNKNOWN", "ConfigMap rights/web-eu"],
+    );
     let output = env.run_as(&reader, "pause web").await;
     assert_eq!(output.code, 1);
     assert_contains(
@@ -470,7 +473,10 @@ async fn missing_permissions_are_reported() {
     let output = env.run_as(&head_reader, "explain web /server/port").await;
     assert_eq!(output.code, 0, "{output:?}");
     assert_contains(&output.out, &["/server/port   8443    region   base"]);
-    assert_contains(&output.err, &["the values in the pods' files", "forbidden"]);
+    assert_contains(
+        &output.err,
+        &["the values in the pods' files", "you may not read"],
+    );
 }
 
 #[tokio::test]

@@ -9,3 +9,4 @@ mod held;
 mod limits;
 mod manifests;
 mod secrets;
+mod tree;

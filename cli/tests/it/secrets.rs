@@ -11,7 +11,8 @@ use generate::{Generator, has_marker};
 /// Returns what is public of manifests: problems, files, provenance and outputs.
 fn public_parts(text: &str) -> [String; 4] {
     let manifests = Manifests::of(&texts(text), "shop");
-    let (sources, mut parts) = (manifests.sources().0, <[String; 4]>::default());
+    let (mut sources, mut parts) = (manifests.sources().0, <[String; 4]>::default());
+    sources.unknown.allows_missing = true;
     for object in manifests.configs() {
         let config = object.config().unwrap();
         match resolve_observed(&config, &sources, None, &|_| {}) {
@@ -42,7 +43,11 @@ fn texts(text: &str) -> [ManifestText; 1] {
 fn no_marker_of_a_secret_becomes_public() {
     let (generator, mut controls) = (Generator::new(), [0; 4]);
     for case in 0..3000 {
-        let manifests = generator.manifests("c");
+        let mut manifests = generator.manifests("c");
+        if case % 3 == 0 {
+            // The second source gets another name, so that its layer is unknown.
+            manifests = manifests.replacen("\"c-1\"", "\"gone\"", 1);
+        }
         let public = public_parts(&manifests).join("\n");
         if case % 10 == 0 {
             // The control: from ConfigMaps, the same markers reach each of these places.

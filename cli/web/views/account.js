@@ -6,6 +6,7 @@ import {
   Badge,
   Bar,
   TableCard,
+  count,
   duration,
   html,
   secondsUntil,
@@ -78,6 +79,15 @@ export const conditionOf = ({ ready, unmet, message = "the operator has reported
 
 export const State = ({ status }) =>
   html`<span class="badge phase ${toneOf(status)}">${capitalized(stateOf(status))}</span>`;
+
+/** Marks a shared config whose published change a dependent config has rejected. */
+export function Rejections({ status }) {
+  const rejected = status.account?.users?.rejected;
+  return (
+    rejected > 0 &&
+    html`<${Badge} tone="bad">Rejected by ${count(rejected, "dependent config")}<//>`
+  );
+}
 
 const capitalized = (words) => words.replace(/^./, (letter) => letter.toUpperCase());
 
@@ -238,7 +248,10 @@ export function Changes({ changes, status }) {
       </span>
       ${untoldReason(cause, status)}
     `,
-    What: (change) => html`<p class="message">${subjectOf(change)}</p>`,
+    What: (change) => html`
+      <p class="message">${subjectOf(change)}</p>
+      ${change.changeCause && html`<small class="message">${change.changeCause}</small>`}
+    `,
     By: (change) => change.by,
   };
   return html`<${TableCard} title="Changes" columns=${columns} rows=${changes} />`;

@@ -4,6 +4,7 @@ import { call, useFetched } from "../api.js";
 import { Badge, Icon, Problems, html, sentence } from "../ui.js";
 import { useLayoutEffect, useRef, useState } from "../vendor/hooks.js";
 import { File } from "./history.js";
+import { WrittenChange } from "./values.js";
 
 /** Few are primary, since the account's next step is seldom a command of the plugin. */
 const ACTIONS = {
@@ -106,6 +107,7 @@ function Dialog({ path, title, actions, offer: { request, effect }, onEnd }) {
 /** What an action would change. A user may have the right to act, and none to read the files. */
 function Preview({ path }) {
   const { data, error } = useFetched(path);
+  if (data?.keys) return html`<${WrittenChange} ...${data} />`;
   if (!data?.files.length) {
     const missing = error ? `the difference is not shown: ${error}` : "loading the difference…";
     return html`<p class="preview muted">${sentence(data ? "no file changes." : missing)}</p>`;

@@ -2,7 +2,7 @@
 
 import { useLive } from "../api.js";
 import { Empty, Problems, html } from "../ui.js";
-import { State } from "./account.js";
+import { Rejections, State } from "./account.js";
 import { Buttons, useConfirmation } from "./actions.js";
 import { History } from "./history.js";
 import { Pods } from "./pods.js";
@@ -46,6 +46,7 @@ function Tabs({ path, namespace, name, tab, data, problems }) {
         <span role="status">
           ${status && html`<${State} status=${status} />`}
         </span>
+        ${status && html`<${Rejections} status=${status} />`}
       </div>
       ${status && html`<${Buttons} ...${data} confirm=${confirm} />`}
     </header>

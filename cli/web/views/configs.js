@@ -3,6 +3,7 @@
 import { Bar, ListPage, Stat, html, number, sentence } from "../ui.js";
 import {
   AWAITS_COMMAND,
+  Rejections,
   State,
   conditionOf,
   isKnown,
@@ -12,6 +13,7 @@ import {
   subjectOf,
   toneOf,
 } from "./account.js";
+import { Matches } from "./search.js";
 
 function podsOfConfig(status) {
   const { pods, candidate } = status;
@@ -50,7 +52,8 @@ const columns = {
     <a href="#/configs/${namespace}/${name}">${workload?.name ?? name}</a>
     <small>${`${workload?.kind ?? "Config"} in ${namespace}`}</small>
   `,
-  State: (status) => html`<p class="brief"><${State} status=${status} /></p>`,
+  State: (status) =>
+    html`<p class="brief"><${State} status=${status} /></p><${Rejections} status=${status} />`,
   Pods: (status) => (status.workload ? podsOfWorkload : podsOfConfig)(status),
   Message: (status) => {
     const note = (text) => html`<p class="muted message clamp">${sentence(text)}</p>`;
@@ -70,7 +73,10 @@ const OUTCOMES = {
   good: "Ready",
   plain: "Ready",
 };
-const outcomeOf = (item) => OUTCOMES[toneOf(item)];
+/** A shared config needs a person if a dependent config has rejected its change. */
+const urgencyOf = (item) =>
+  item.account?.users?.rejected && toneOf(item) !== "bad" ? "warn" : toneOf(item);
+const outcomeOf = (item) => OUTCOMES[urgencyOf(item)];
 
 function summary(items) {
   const having = (outcome) => items.filter((item) => outcomeOf(item) === outcome).length;
@@ -96,7 +102,7 @@ function summary(items) {
 
 /** Failures that the service suffers from come first, and then those that were stopped in time. */
 function order(item) {
-  const [{ account, workload }, tone] = [item, toneOf(item)];
+  const [{ account, workload }, tone] = [item, urgencyOf(item)];
   const suffers = account && (account.state === "Failing" || (workload && lacksPods(account)));
   if (tone === "bad" && suffers) return 0;
   return { bad: 1, warn: 2, busy: 3, good: 4, plain: 4 }[tone];
@@ -108,6 +114,8 @@ export const Configs = () => html`
   <${ListPage}
     kind="configs"
     lead="Workloads and configs that need a person come first."
+    prompt="Search names, keys and values"
+    below=${(text) => text && html`<${Matches} text=${text} />`}
     ...${{ columns, summary, order, keywords }}
   />
 `;

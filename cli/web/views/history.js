@@ -7,7 +7,7 @@ import { useState } from "../vendor/hooks.js";
 const MARKS = { candidate: "busy", current: "good", pinned: "warn", "rolled-back": "bad" };
 const CHANGES = { added: "good", removed: "bad", changed: "busy" };
 
-export function History({ path, status: { candidate }, history, offers, confirm }) {
+export function History({ path, status: { candidate }, history, changes, offers, confirm }) {
   const entries = candidate ? [{ ...candidate, marks: ["candidate"] }, ...history] : history;
   const [chosen, choose] = useState({});
   if (!entries.length) return html`<${Empty}>Nothing is published yet.<//>`;
@@ -15,10 +15,11 @@ export function History({ path, status: { candidate }, history, offers, confirm 
   const to = kept(chosen.to) ?? entries[0].revision;
   const from = kept(chosen.from) ?? entries.find(({ revision }) => revision < to)?.revision ?? to;
   const side = (revision) => (revision === candidate?.revision ? "candidate" : revision);
+  const changeOf = ({ revision }) => changes?.find((change) => change.to?.revision === revision);
   const item = (entry) => html`
     <li key=${entry.revision}>
       <button aria-pressed=${entry.revision === to} onClick=${() => choose({ to: entry.revision })}>
-        <${Entry} ...${entry} />
+        <${Entry} ...${entry} change=${changeOf(entry)} />
       </button>
     </li>
   `;
@@ -55,11 +56,18 @@ export function History({ path, status: { candidate }, history, offers, confirm 
   `;
 }
 
-const Entry = ({ revision, marks, hash, time, changedBy, restored }) => html`
+function keysOf({ sources = [] } = {}) {
+  const shown = sources.filter(({ name }) => !name.startsWith("secret/"));
+  return shown.flatMap(({ keys = [] }) => keys).join(", ");
+}
+
+const Entry = ({ revision, marks, hash, time, changedBy, restored, change }) => html`
   <span class="row">
     <strong>Revision ${revision}</strong>
     ${marks.map((mark) => html`<${Badge} tone=${MARKS[mark]}>${mark}<//>`)}
   </span>
+  <small class="message">${keysOf(change)}</small>
+  <small class="message">${change?.changeCause}</small>
   <small>${changedBy}</small>
   <small>${restored && `restores revision ${restored}`}</small>
   <small class="row">

@@ -1,23 +1,84 @@
 // `explain` as a tree. Values from Secrets never leave the plugin.
 
 import { useFetched } from "../api.js";
-import { Card, Empty, Filter, Icon, Problems, html, matches, useFirst } from "../ui.js";
+import {
+  Card,
+  Empty,
+  Filter,
+  Icon,
+  Problems,
+  TableCard,
+  html,
+  matches,
+  sentence,
+  useFirst,
+} from "../ui.js";
 import { useState } from "../vendor/hooks.js";
+import { subjectOf } from "./account.js";
+import { Value } from "./search.js";
 
 const TONES = ["plain", "busy", "violet", "good", "warn"];
+/** How many keys of one source a status names. */
+const MAX_CHANGED_KEYS = 8;
 
 export function Values({ path, status, generation }) {
   const version = [generation, status.revision, status.candidate?.revision, status.phase].join();
   const { data, error } = useFetched(`${path}/values`, version);
+  // Without a revision, the note of published values only confirms that the pods have them.
+  const isConfirmation = data?.published && !data.revision;
+  const unknown = (data?.unknown ?? []).map(unknownText);
   return html`
-    <${Problems} problems=${[error ?? data?.note]} />
+    <${Problems} problems=${[error ?? (!isConfirmation && data?.note), ...unknown]} />
+    ${isConfirmation && html`<p class="muted">${sentence(data.note)}.</p>`}
     ${data ? html`<${Explanation} ...${data} />` : !error && html`<${Empty}>Loading…<//>`}
   `;
 }
 
-function Explanation({ keys, layers, revision }) {
+const unknownText = ({ source, at }) =>
+  `you may not read ${source}${at ? `, which may supply or override values below ${at}` : ""}`;
+
+function Explanation({ copiedValues, ...layered }) {
+  const columns = {
+    Key: ({ key }) => html`<code class="message">${key}</code>`,
+    Value: ({ value }) => html`<${Value} value=${value} />`,
+    Origin: ({ origin }) => origin,
+  };
+  return html`
+    ${(layered.layers.length > 0 || !copiedValues) && html`<${Layers} ...${layered} />`}
+    <${TableCard} title="Values in copied files" columns=${columns} rows=${copiedValues} />
+  `;
+}
+
+/** The last change for a user who may not read the files: its keys with their new values. */
+export function WrittenChange({ change, keys, unknown }) {
+  const mayHaveMore = change.sources?.some(({ keys = [] }) => keys.length >= MAX_CHANGED_KEYS);
+  const item = (row) => html`
+    <li>
+      <code>${row.key}: </code>
+      ${row.origin && html`<${Value} ...${row} published />`}
+      ${!row.origin && html`<em>${row.unknown ? "unknown" : "removed"}</em>`}
+      <small>${row.origin && ` from ${row.origin}`}</small>
+    </li>
+  `;
+  return html`
+    <div class="preview" role="group" aria-label="The last change" tabindex="0">
+      <div class="stack">
+        <p>The last change: ${subjectOf(change)}</p>
+        ${change.changeCause && html`<p class="muted">${change.changeCause}</p>`}
+        <ul>${keys.map(item)}</ul>
+        ${mayHaveMore && html`<p>More keys may have changed. The tab Values has all values.</p>`}
+        <small>You may not read the files, so only the values that are written now are shown.</small>
+        ${unknown.map((part) => html`<small>${sentence(unknownText(part))}.</small>`)}
+      </div>
+    </div>
+  `;
+}
+
+function Layers({ keys, layers, revision }) {
   const [filter, setFilter] = useState("");
-  const found = keys.filter(({ key, value, layer }) => matches(filter, key, value, layer));
+  const found = keys.filter(({ key, value, unconfirmedValue, layer, origin }) =>
+    matches(filter, key, value ?? unconfirmedValue, layer, origin),
+  );
   const [first, more] = useFirst(found, 300);
   const badge = (name) => {
     const tone = TONES[layers.findIndex((layer) => layer.name === name) % TONES.length];
@@ -86,8 +147,22 @@ function branches(leaves, depth, badge) {
   `;
 }
 
-function leaf(name, { value, secret, deleted, layer, overrode }, badge) {
-  let shown = html`<code class="value">${value}</code>`;
+function leaf(name, key, badge) {
+  const {
+    value,
+    unconfirmedValue,
+    secret,
+    deleted,
+    layer,
+    origin,
+    inherited,
+    overridden = [],
+  } = key;
+  let shown = html`<${Value} value=${value ?? unconfirmedValue} unconfirmed=${unconfirmedValue} />`;
+  const earlier = (setting) =>
+    (setting.inherited ? setting.origin : setting.layer) +
+    (setting.value ? ` (${setting.value})` : "");
+  const overrides = overridden.map(earlier).join(", ");
   if (secret)
     shown = html`
       <span class="state muted">
@@ -101,9 +176,8 @@ function leaf(name, { value, secret, deleted, layer, overrode }, badge) {
       <code>${name}:</code>
       ${shown}
       <span class="origin">
-        ${badge(layer)}${
-          overrode.length > 0 && html`<small>overrides ${overrode.join(", ")}</small>`
-        }
+        ${badge(layer)}${inherited && html`<small>from ${origin}</small>`}
+        ${overrides && html`<small>overrides ${overrides}</small>`}
       </span>
     </div>
   `;

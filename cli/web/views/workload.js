@@ -13,15 +13,24 @@ import {
   untoldReason,
 } from "./account.js";
 import { Buttons, WORKLOAD_ACTIONS, useConfirmation } from "./actions.js";
+import { Values } from "./values.js";
 
 /** The most dots that stand for one group of pods. */
 const MAX_DOTS = 48;
 
-export function Workload({ path, namespace, data, problems }) {
+export function Workload({ path, namespace, tab, data, problems }) {
   const { status, changes } = data;
   const { workload } = status;
   const title = `${namespace}/${workload.name}`;
   const { confirm, dialog } = useConfirmation(path, title, WORKLOAD_ACTIONS);
+  if (tab === "values") {
+    return html`
+      <header class="title">
+        <h1><a href="#/${path}">${`${workload.kind} ${title}`}</a></h1>
+      </header>
+      <${Values} ...${data} path=${path} />
+    `;
+  }
   return html`
     <header class="title">
       <div class="row">
@@ -40,6 +49,7 @@ export function Workload({ path, namespace, data, problems }) {
     ${isKnown(status) && html`<${Gates} status=${status} />`}
     <${Changes} changes=${changes} status=${status} />
     <${LiveSources} sources=${status.liveSources} />
+    <p><a href="#/${path}/values">The values in its ConfigMaps</a></p>
     ${dialog}
   `;
 }

@@ -33,6 +33,11 @@ async fn the_dashboard_shows_and_controls_rollouts() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_dashboard_answers_a_viewer() {
+    run("answers.test.js").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_dashboard_serves_only_its_user() {
     run("attacks.test.js").await;
 }

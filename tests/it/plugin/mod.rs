@@ -1,6 +1,7 @@
 //! The plugin beside the real kubectl, on a control plane with the whole chart and an operator.
 
 mod accounts;
+mod answers;
 mod check;
 pub mod dashboard;
 mod dry_run;

@@ -173,6 +173,56 @@ async fn a_rejected_source_names_its_other_readers_and_a_retry_is_no_new_change(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_viewer_finds_the_values_and_the_commits_of_a_workload() {
+    let fixture = fixture().await;
+    let env = with_sources(&fixture.cluster);
+    running(&env).await;
+    for line in [
+        "create role viewer --verb=get,list --resource=configmaps,dcfg,deployments",
+        "create rolebinding viewer --role=viewer --user=viewer",
+    ] {
+        kubectl(&env, line).unwrap();
+    }
+    until_state(&env, "Stable").await;
+    for line in ["explain deployment/web", "explain --search mode=good"] {
+        let shown = plugin(&env, &format!("{line} --as viewer"), 0, "\"good\"");
+        assert!(!shown.contains("password"), "{shown}");
+    }
+    plugin(&env, "explain --search password", 2, "no key or value");
+
+    let metadata =
+        |cause| json!({"name": "web", "annotations": {"kubernetes.io/change-cause": cause}});
+    let next = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata("commit 1"), "data": {"mode": "next"}});
+    let file = env.path("next.json");
+    std::fs::write(&file, next.to_string()).unwrap();
+    let preview = format!("diff -f {} --exit-code --as viewer", file.display());
+    let shown = plugin(&env, &preview, 5, "+next");
+    assert!(
+        shown.contains("not checked: you may not read Secret"),
+        "{shown}"
+    );
+
+    let until_cause = async |cause: &str| {
+        let has_it =
+            |config: &Value| config["status"]["account"]["history"][0]["changeCause"] == cause;
+        env.until(CONFIG, cause, has_it).await;
+    };
+    env.apply(&next.to_string());
+    until_cause("commit 1").await;
+    plugin(
+        &env,
+        "history --since 1h --as viewer",
+        0,
+        "Change-cause: commit 1",
+    );
+    let template = json!({"spec": {"containers": [{"name": "app", "image": "next"}]}});
+    let release = json!({"metadata": metadata("commit 2"), "spec": {"template": template}});
+    env.kubectl(&["patch", "deployment/web", "-p", &release.to_string()])
+        .unwrap();
+    until_cause("commit 2").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_held_change_shows_its_difference_and_cannot_be_undone() {
     let fixture = fixture().await;
     let env = with_sources(&fixture.cluster);

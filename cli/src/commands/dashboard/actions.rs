@@ -199,6 +199,13 @@ pub struct Confirmed {
     fingerprint: String,
 }
 
+impl Confirmed {
+    /// Whether the action decides on the change that was written last.
+    pub const fn is_about_last_change(&self) -> bool {
+        !matches!(self.action, Action::Rollback | Action::Pause)
+    }
+}
+
 pub fn offers(config: &DistributedConfig, head: &HeadAnnotations, rights: Rights) -> Vec<Offer> {
     let earlier = config.status.iter().flat_map(|status| {
         status

@@ -15,7 +15,7 @@ use quorate_coordination::lock::object_name;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{actions, config::ConfigPage, lists, live};
+use super::{actions, config::ConfigPage, lists, live, questions};
 use crate::{
     account::evidence::Evidence,
     cluster::{Cluster, call},
@@ -31,11 +31,29 @@ pub struct Scope {
     pub all_namespaces: bool,
     /// Host and port of the API server.
     pub server: Option<String>,
+    /// The environment that the user has named for comparisons.
+    pub other: Option<Cluster>,
+    /// Its context, if it has another one.
+    pub other_context: Option<String>,
 }
 
 type Scoped = State<Arc<Scope>>;
 
 impl Scope {
+    /// The connection for a namespace that the dashboard shows.
+    pub fn within(&self, namespace: &str) -> Result<Cluster> {
+        // It becomes a part of paths.
+        if object_name(namespace).is_err() {
+            return Err(CliError::not_found("this is not the name of a namespace"));
+        }
+        if !self.all_namespaces && namespace != self.cluster.namespace {
+            return Err(CliError::not_found(format!(
+                "this dashboard does not show namespace {namespace}: start one with -n or -A"
+            )));
+        }
+        Ok(self.cluster.within(namespace))
+    }
+
     fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(&self) -> Api<K> {
         let client = self.cluster.client.clone();
         if self.all_namespaces {
@@ -56,6 +74,8 @@ pub fn routes(scope: Arc<Scope>) -> Router {
     Router::new()
         .route("/api/session", get(session))
         .route("/api/ping", get(ping))
+        .route("/api/search", get(questions::search))
+        .route("/api/compare", get(questions::compare))
         .route("/api/locks", get(locks))
         .route("/api/counters", get(counters))
         .route("/api/queues", get(queues))
@@ -84,18 +104,7 @@ impl FromRequestParts<Arc<Scope>> for Named {
         if object_name(&namespace).and(object_name(&name)).is_err() {
             return Err(CliError::not_found("this is not the name of a config"));
         }
-        if !scope.all_namespaces && namespace != scope.cluster.namespace {
-            return Err(CliError::not_found(format!(
-                "this dashboard does not show namespace {namespace}: start one with -n or -A"
-            )));
-        }
-        Ok(Self(
-            Cluster {
-                namespace,
-                ..scope.cluster.clone()
-            },
-            name,
-        ))
+        Ok(Self(scope.within(&namespace)?, name))
     }
 }
 
@@ -110,7 +119,7 @@ impl IntoResponse for CliError {
     }
 }
 
-fn respond(document: &Value) -> Response {
+pub fn respond(document: &Value) -> Response {
     ([("content-type", "application/json")], document.to_string()).into_response()
 }
 
@@ -125,6 +134,9 @@ async fn session(scope: Scoped) -> Response {
         "server": scope.server,
         "user": review.ok().and_then(|review| review.status?.user_info?.username),
         "namespace": (!scope.all_namespaces).then_some(&scope.cluster.namespace),
+        "other": scope.other.as_ref().map(|other| {
+            json!({"namespace": other.namespace, "context": scope.other_context})
+        }),
     }))
 }
 
@@ -137,12 +149,8 @@ async fn ping(scope: Scoped) -> Response {
 }
 
 async fn values(Named(cluster, name): Named) -> Result<Response> {
-    let mut explanation = Box::pin(explain::fetch(&cluster, &name, "")).await?;
-    // As text, since JavaScript rounds large integers.
-    for value in explanation.keys.iter_mut().flat_map(|key| &mut key.value) {
-        *value = value.to_string().into();
-    }
-    Ok(respond(&json!(explanation)))
+    let explanation = Box::pin(explain::fetch(&cluster, &name, "")).await?;
+    Ok(questions::respond_with_texts(json!(explanation)))
 }
 
 #[derive(Deserialize)]
@@ -179,8 +187,17 @@ async fn preview(
     Named(cluster, name): Named,
     request: Query<actions::Confirmed>,
 ) -> Result<Response> {
-    let files = Box::pin(actions::preview(&cluster, &name, &request)).await?;
-    Ok(respond(&json!({"files": files})))
+    let error = match Box::pin(actions::preview(&cluster, &name, &request)).await {
+        Ok(files) => return Ok(respond(&json!({"files": files}))),
+        Err(error) => error,
+    };
+    if !request.is_about_last_change() {
+        return Err(error);
+    }
+    match Box::pin(questions::last_change(&cluster, &name)).await? {
+        Some(change) => Ok(questions::respond_with_texts(change)),
+        None => Err(error),
+    }
 }
 
 async fn act(

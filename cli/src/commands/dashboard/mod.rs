@@ -13,6 +13,7 @@ mod lists;
 mod live;
 mod mirror;
 mod pods;
+mod questions;
 
 use std::{io, net::Ipv4Addr, sync::Arc};
 
@@ -54,6 +55,10 @@ pub async fn run(cluster: &Cluster, target: &Target, options: &DashboardArgs) ->
     let scope = Scope {
         cluster: cluster.clone(),
         all_namespaces: options.all_namespaces,
+        other: (options.other.is_given())
+            .then(|| super::compare::connect(cluster, target, &options.other))
+            .transpose()?,
+        other_context: options.other.to_context.clone(),
         server: url.and_then(|url| {
             let port = url.port().map(|port| format!(":{port}"));
             Some(url.host()?.to_owned() + &port.unwrap_or_default())

@@ -1,7 +1,9 @@
 //! The content that manifests would give to the config of a protected workload.
 
+use std::collections::BTreeMap;
+
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, ProtectedWorkload};
+use quorate_crds::DistributedConfig;
 use quorate_injection::protection::{Level, Settings};
 use quorate_resolve::{
     Sources,
@@ -9,6 +11,7 @@ use quorate_resolve::{
 };
 use serde_json::Value;
 
+use super::worlds::Side;
 use crate::{
     cluster::Cluster,
     exit::{CliError, Result},
@@ -48,10 +51,13 @@ pub fn has_source(live: &DistributedConfig, manifests: &Manifests) -> bool {
 /// that resolves to their content.
 pub async fn expand(
     cluster: &Cluster,
-    (config, protected): (&DistributedConfig, &ProtectedWorkload),
+    config: &DistributedConfig,
     workload: Option<Value>,
     given: &Sources,
-) -> Result<(DistributedConfig, Sources)> {
+) -> Result<Side> {
+    let Some(protected) = &config.spec.workload else {
+        return Err(CliError::new("the config protects no workload"));
+    };
     let target = protected.reference();
     // The annotations in the manifests will fill a generated config anew.
     let annotated = (workload.as_ref()).filter(|_| lookup::is_generated(config, &target));
@@ -72,10 +78,10 @@ pub async fn expand(
                 ..inventory.stored.get(source).cloned().unwrap_or_default()
             };
             inventory.stored.insert(source.clone(), stored);
-        } else if let Some(error) = inventory.forbidden.get(source)
+        } else if inventory.forbidden.contains_key(source)
             && live.get(source) != Some(&Live::Chosen)
         {
-            return Err(CliError::new(error.to_string()));
+            sources.unknown.unread.insert(reference.clone());
         }
         let keys = inventory.stored.get(source).map(|it| it.keys.clone());
         sources.keys.insert(reference, keys);
@@ -83,6 +89,10 @@ pub async fn expand(
     let content = inventory.content(protected);
     match content.problems.first() {
         Some(problem) => Err(CliError::failed(problem.to_string())),
-        None => Ok((with_files(config, &content.bundle), sources)),
+        None => Ok(Side {
+            config: with_files(config, &content.bundle),
+            sources,
+            doubts: BTreeMap::new(),
+        }),
     }
 }

@@ -34,12 +34,18 @@ async fn public_places(
     let file = env.path("all.yaml").display().to_string();
     std::fs::write(&file, manifests).unwrap();
     env.kubectl(&["create", "-f", &file]).unwrap();
+    // The other side of the comparisons has the same configs without values.
+    let other = TestEnv::new(env.cluster);
+    let empty = names
+        .iter()
+        .map(|name| other.config(name, "{layers: [{name: a, inline: {}}]}"));
+    other.apply(&empty.collect::<Vec<_>>().join("---\n"));
     let diff = printed(&["diff", "-f", &file]).await;
     let operator = programs::operator(&kubeconfig, &["--namespace", namespace], &env.path("log"))
         .await
         .unwrap();
 
-    let mut dashboard = plugin(&["dashboard"])
+    let mut dashboard = plugin(&["dashboard", "--to-namespace", &other.namespace])
         .stdout(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()
@@ -54,27 +60,57 @@ async fn public_places(
         .trim_start_matches("http://")
         .split_once("/#token=")
         .unwrap();
-    let (mut explained, mut responses) = (String::new(), String::new());
+    let fetched = async |path: &str| {
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        let request = format!(
+            "GET /api/{path} HTTP/1.0\r\nhost: {address}\r\nauthorization: Bearer {token}\r\n\r\n"
+        );
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        response
+    };
+    for line in [
+        "create role viewer --verb=get,list --resource=configmaps,distributedconfigs",
+        "create rolebinding viewer --role=viewer --user=viewer",
+    ] {
+        env.kubectl(&line.split(' ').collect::<Vec<_>>()).unwrap();
+    }
+    let [mut explained, mut viewed, mut responses] = <[String; 3]>::default();
     for name in names {
         env.until(name, "a status", |config| {
             config["status"]["observedGeneration"] == 1
         })
         .await;
         explained += &printed(&["explain", name, "-ojson"]).await;
-        let mut stream = TcpStream::connect(address).await.unwrap();
-        let request = format!(
-            "GET /api/configs/{namespace}/{name}/values HTTP/1.0\r\nhost: {address}\r\nauthorization: Bearer {token}\r\n\r\n"
-        );
-        stream.write_all(request.as_bytes()).await.unwrap();
-        stream.read_to_string(&mut responses).await.unwrap();
+        responses += &fetched(&format!("configs/{namespace}/{name}/values")).await;
     }
+    // Each key has a slash, so this search lists all values.
+    let searched = printed(&["explain", "--search=/", "-ojson"]).await;
+    let matched = printed(&["explain", "--search=s3cr3t", "-ojson"]).await;
+    let compared = printed(&["diff", "--to-namespace", &other.namespace, "-ojson"]).await;
+    for name in &names[..10] {
+        viewed += &printed(&["explain", name, "-ojson", "--as=viewer"]).await;
+    }
+    viewed += &printed(&["diff", "-f", &file, "-ojson", "--as=viewer"]).await;
+    let history = printed(&["history", "-ojson"]).await;
     let get = |kind| env.kubectl(&["get", kind, "-ojson"]).unwrap();
     vec![
         ("diff", diff),
         ("render", printed(&["render", "-f", &file]).await),
         ("lint", printed(&["lint", "-f", &file]).await),
         ("explain", explained),
+        ("viewer", viewed),
+        ("search", searched),
+        ("search for the marker", matched),
+        ("comparison", compared),
+        ("history", history),
         ("dashboard", responses),
+        ("dashboard's search", fetched("search?text=/").await),
+        (
+            "dashboard's comparison",
+            fetched(&format!("compare?from={namespace}")).await,
+        ),
         ("status", get("dcfg")),
         ("events", get("events")),
         ("ConfigMaps", get("configmaps")),

@@ -149,7 +149,8 @@ impl Generator {
                 ("ConfigMap", "data", "configMapRef")
             };
             let (key, text) = self.document(is_secret);
-            objects.push(json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": source}, data: {key: text}}));
+            let cause = if is_secret { MARKER } else { "public" };
+            objects.push(json!({"apiVersion": "v1", "kind": kind, "metadata": {"annotations": {"kubernetes.io/change-cause": cause}, "name": source}, data: {key: text}}));
             let mut layer = json!({"name": source, "at": self.one_of(&["/", "/", "/a"]), field: {"name": source, "key": key}});
             match self.below(10) {
                 0 | 1 => layer["keys"] = json!("Nested"),

@@ -1,0 +1,154 @@
+//! The values in files that are copied whole from ConfigMaps: those of `filesFrom`, of
+//! `configMapKeyRef`, and of protected workloads. Files from Secrets are left out. Pure.
+
+use std::collections::BTreeSet;
+
+use quorate_crds::{
+    DistributedConfig,
+    head::{Head, hex},
+};
+use quorate_resolve::{SourceKind, SourceRef, Sources, Syntax, accidents, parse, workload};
+use serde::Serialize;
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+
+use super::reference_to;
+use crate::{format::short_hash, pointer};
+
+/// A value in a copied file.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct CopiedValue {
+    /// The file's name, followed by the pointer into the file if that can be parsed.
+    pub key: String,
+    pub value: Value,
+    /// The ConfigMap.
+    pub origin: String,
+    /// The folder of a workload's file within a revision, such as `/configmap/web`.
+    #[serde(skip)]
+    pub folder: String,
+}
+
+/// The ConfigMap that a key of `status.observedSources` names.
+pub fn observed_map(text: &str) -> Option<SourceRef> {
+    let (namespace, name) = text.strip_prefix("ConfigMap ")?.split_once('/')?;
+    Some(SourceRef {
+        kind: SourceKind::ConfigMap,
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+    })
+}
+
+/// The ConfigMaps that the operator has seen a protected workload use.
+pub fn workload_maps(config: &DistributedConfig) -> impl Iterator<Item = SourceRef> + use<> {
+    let mut maps = BTreeSet::new();
+    if let Some(status) = config.spec.workload.as_ref().and(config.status.as_ref()) {
+        let namespace = reference_to(config).namespace;
+        let observed = status.observed_sources.keys();
+        maps.extend(observed.filter_map(|source| observed_map(source)));
+        let live = status.live_sources.keys();
+        let live = live.filter_map(|source| Some(workload::origin(source)?.0.within(&namespace)));
+        maps.extend(live.filter(|source| source.kind == SourceKind::ConfigMap));
+    }
+    maps.into_iter()
+}
+
+/// The values in the published files or, without a head, in the ConfigMaps.
+pub fn values(
+    config: &DistributedConfig,
+    sources: &Sources,
+    head: Option<&Head>,
+) -> Vec<CopiedValue> {
+    if config.spec.workload.is_some() {
+        return of_workload(config, sources, head);
+    }
+    let origins = accidents::origins(config, sources);
+    let mut all = Vec::new();
+    let Some(head) = head else {
+        for (path, (source, key)) in origins {
+            let named = sources.keys.get(&source).and_then(Option::as_ref);
+            let selected = sources
+                .labelled
+                .get(&source)
+                .and_then(|of| of.keys.as_ref().ok());
+            let bytes = named.or(selected).and_then(|keys| keys.0.get(&key));
+            if let Some(bytes) = bytes.filter(|_| source.kind == SourceKind::ConfigMap) {
+                all.extend(of_file(&path, bytes, &source.to_string(), ""));
+            }
+        }
+        return all;
+    };
+    for (path, file) in head.bundle.files.iter().filter(|(_, file)| !file.secret) {
+        let is_declared = config.spec.files.iter().any(|of| of.path == *path);
+        let origin = match origins.get(path) {
+            Some((source, _)) if source.kind == SourceKind::ConfigMap => source.to_string(),
+            None if !is_declared && !config.spec.files_from.is_empty() => "unknown".to_owned(),
+            _ => continue,
+        };
+        all.extend(of_file(path, &file.bytes, &origin, ""));
+    }
+    all
+}
+
+fn of_workload(
+    config: &DistributedConfig,
+    sources: &Sources,
+    head: Option<&Head>,
+) -> Vec<CopiedValue> {
+    let namespace = reference_to(config).namespace;
+    let copied = head
+        .map(|head| workload::copies(&head.bundle))
+        .unwrap_or_default();
+    let mut maps: BTreeSet<_> = workload_maps(config).map(|map| map.name).collect();
+    maps.extend(
+        copied
+            .keys()
+            .filter(|of| !of.is_secret)
+            .map(|of| of.name.clone()),
+    );
+    let mut all = Vec::new();
+    for name in maps {
+        let source = workload::Source {
+            is_secret: false,
+            name,
+        };
+        let map = source.within(&namespace);
+        let keys = copied
+            .get(&source)
+            .or_else(|| sources.keys.get(&map)?.as_deref());
+        for (key, bytes) in keys.into_iter().flat_map(|keys| &keys.0) {
+            all.extend(of_file(key, bytes, &map.to_string(), &format!("/{source}")));
+        }
+    }
+    all
+}
+
+/// The leaves of a file whose extension names its syntax, or else its text as one value.
+fn of_file(path: &str, bytes: &[u8], origin: &str, folder: &str) -> Vec<CopiedValue> {
+    let document = Syntax::of_extension(path).and_then(|syntax| parse(bytes, syntax).ok());
+    let document = document.and_then(|document| serde_json::to_value(document).ok());
+    let value = match (document, str::from_utf8(bytes)) {
+        (Some(document @ Value::Object(_)), _) => document,
+        (_, Ok(text)) => text.into(),
+        (_, Err(_)) => format!("(binary, {})", short_hash(&hex(&Sha256::digest(bytes)))).into(),
+    };
+    let mut leaves = Vec::new();
+    add_leaves(format!("/{path}"), value, &mut leaves);
+    let copied = leaves.into_iter().map(|(key, value)| CopiedValue {
+        key,
+        value,
+        origin: origin.to_owned(),
+        folder: folder.to_owned(),
+    });
+    copied.collect()
+}
+
+fn add_leaves(key: String, value: Value, leaves: &mut Vec<(String, Value)>) {
+    match value {
+        Value::Object(members) if !members.is_empty() => {
+            for (name, member) in members {
+                add_leaves(format!("{key}/{}", pointer::escaped(&name)), member, leaves);
+            }
+        }
+        leaf => leaves.push((key, leaf)),
+    }
+}

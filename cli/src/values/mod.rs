@@ -1,0 +1,49 @@
+//! The values of configs, as far as the user's own rights show them.
+//!
+//! 1. [`reader`] reads the objects. One that the user may not read becomes an unknown part.
+//! 2. [`trace`] resolves a config with the rest, and follows each value through shared configs.
+//!    [`copies`] finds the values in files that are copied whole.
+//! 3. [`currency`] says whether the pods have what was written.
+//! 4. [`explanation`] joins that with the published revision, if the user may read it.
+//! 5. [`catalog`] does all this for many configs, which [`search`] and [`compare`] then look at.
+
+pub mod catalog;
+pub mod compare;
+pub mod copies;
+pub mod currency;
+pub mod explanation;
+pub mod listing;
+pub mod origin;
+pub mod reader;
+pub mod search;
+#[cfg(test)]
+mod tests;
+pub mod trace;
+
+use std::sync::Arc;
+
+use kube::ResourceExt;
+use quorate_crds::DistributedConfig;
+use quorate_resolve::{SourceKind, SourceRef, Sources};
+
+use self::{
+    reader::Reader,
+    trace::{Traced, Tracer},
+};
+use crate::{cluster::Cluster, exit::Result};
+
+/// Reads the sources of one config, and resolves it.
+pub async fn trace(cluster: &Cluster, config: &DistributedConfig) -> Result<Arc<Traced>> {
+    let mut reader = Reader::new(cluster, Sources::default());
+    Box::pin(reader.read(config)).await?;
+    Ok(Tracer::default().trace(&reader.snapshot, &Arc::new(config.clone())))
+}
+
+/// A config as a source of other configs.
+pub fn reference_to(config: &DistributedConfig) -> SourceRef {
+    SourceRef {
+        kind: SourceKind::DistributedConfig,
+        namespace: config.namespace().unwrap_or_default(),
+        name: config.name_any(),
+    }
+}

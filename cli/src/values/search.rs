@@ -1,0 +1,93 @@
+//! Finds a text in the keys and values of configs.
+
+use serde::Serialize;
+use serde_json::Value;
+
+use super::catalog::{self, Entry, Progress, Row};
+use crate::{cluster::Cluster, exit::Result};
+
+/// The result of a search.
+#[derive(Debug, Serialize)]
+pub struct Found {
+    /// The number of configs that were searched.
+    pub configs: usize,
+    /// Whether all their published values were seen, except those from Secrets.
+    pub complete: bool,
+    pub matches: Vec<Match>,
+    /// What was left out, and which values the pods may lack.
+    pub notes: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+pub struct Match {
+    pub namespace: String,
+    pub name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workload: Option<String>,
+    #[serde(flatten)]
+    pub row: Row,
+}
+
+/// What to search for, and where.
+pub struct Query<'a> {
+    pub text: &'a str,
+    pub all_namespaces: bool,
+    pub selector: Option<&'a str>,
+}
+
+pub async fn run(cluster: &Cluster, query: &Query<'_>, progress: Progress<'_>) -> Result<Found> {
+    let (configs, left_out) = catalog::list(cluster, query.all_namespaces, query.selector).await?;
+    let entries = Box::pin(catalog::entries(cluster, configs, progress)).await?;
+    let mut found = search(entries, query.text);
+    found.complete &= left_out.is_none();
+    found.notes.splice(..0, left_out);
+    Ok(found)
+}
+
+pub fn search(entries: Vec<Entry>, text: &str) -> Found {
+    let text = text.to_lowercase();
+    let mut found = Found {
+        configs: entries.len(),
+        complete: entries.iter().all(|entry| entry.limits.is_empty()),
+        matches: Vec::new(),
+        notes: Vec::new(),
+    };
+    for entry in entries {
+        let before = found.matches.len();
+        let rows = entry.rows.into_iter().chain(entry.unpublished);
+        let matches = rows.filter_map(|row| matching(row, &text));
+        found.matches.extend(matches.map(|row| Match {
+            namespace: entry.namespace.clone(),
+            name: entry.name.clone(),
+            workload: entry.workload.clone(),
+            row,
+        }));
+        found.notes.extend(entry.limits);
+        if found.matches.len() > before {
+            found.notes.extend(entry.notes);
+        }
+    }
+    found
+}
+
+/// Returns the row if `/pool/size=5` or `pool.size=5` contains the text. Of a value with several
+/// lines, the lines that contain it are kept.
+fn matching(mut row: Row, text: &str) -> Option<Row> {
+    let value = match &row.value {
+        Value::String(value) => value.clone(),
+        value => value.to_string(),
+    };
+    let dotted = quorate_resolve::pointer::tokens(&row.key)
+        .unwrap_or_default()
+        .join(".");
+    let has_it = |line: &&str| line.to_lowercase().contains(text);
+    let forms = [&row.key, &dotted].map(|key| format!("{key}={value}"));
+    if !forms.iter().any(|form| has_it(&form.as_str())) {
+        return None;
+    }
+    let lines: Vec<_> = value.lines().filter(has_it).map(str::trim).collect();
+    if value.contains('\n') && !lines.is_empty() {
+        row.value = lines.join("\n").into();
+    }
+    Some(row)
+}

@@ -1,0 +1,84 @@
+// `diff --to-namespace`: the keys that differ between two environments, side by side.
+
+import { useFetched } from "../api.js";
+import { Card, Empty, Problems, TableCard, html, sentence } from "../ui.js";
+import { useState } from "../vendor/hooks.js";
+import { Notes, Value } from "./search.js";
+
+const HOW_TO_START = "start the dashboard with `--to-namespace`, `--to-context` or `-A`.";
+
+export const Compare = ({ session }) => html`
+  <header class="title">
+    <div>
+      <h1 class="kind">compare</h1>
+      <p class="muted">The keys that differ between two environments. Secrets are not compared.</p>
+    </div>
+  </header>
+  ${session && html`<${Choice} ...${session} />`}
+`;
+
+/** With -A, the user types the namespaces. The command line can fix each of the two sides. */
+function Choice({ namespace, other }) {
+  const [{ query, round }, setChoice] = useState({
+    query: namespace && other && new URLSearchParams({ from: namespace }),
+    round: 0,
+  });
+  if (namespace && !other) {
+    return html`
+      <div class="card">
+        <${Empty}>${sentence(HOW_TO_START)}<//>
+      </div>
+    `;
+  }
+  function submit(event) {
+    event.preventDefault();
+    setChoice({ query: new URLSearchParams(new FormData(event.target)), round: round + 1 });
+  }
+  const field = (label, name) => html`
+    <label class="row muted">${label} <input type="search" name=${name} required /></label>
+  `;
+  return html`
+    <form class="row" onSubmit=${submit}>
+      ${namespace && html`<input type="hidden" name="from" value=${namespace} />`}
+      ${!namespace && field("Namespace", "from")}
+      ${!other && field("Other namespace", "to")}
+      <button>${namespace ? "Compare again" : "Compare"}</button>
+    </form>
+    ${query && html`<${Comparison} key=${round} path="compare?${query}" />`}
+  `;
+}
+
+const labelOf = ({ context, namespace }) => (context ? `${context}:${namespace}` : namespace);
+
+function Comparison({ path }) {
+  const { data, error } = useFetched(path);
+  if (error) return html`<${Problems} problems=${[error]} />`;
+  if (!data) return html`<${Empty}>Comparing…<//>`;
+  const labels = { from: labelOf(data.from), to: labelOf(data.to) };
+  const verdict = data.same
+    ? "The values are the same."
+    : "No known value differs, but the comparison is incomplete.";
+  return html`
+    <${Notes} notes=${data.notes} />
+    ${data.configs.map((pair) => html`<${Pair} ...${pair} labels=${labels} />`)}
+    ${!data.configs.length && html`<div class="card"><${Empty}>${verdict}<//></div>`}
+  `;
+}
+
+function Pair({ from, to, keys, labels }) {
+  const name = from ?? to;
+  if (!from || !to) {
+    const label = from ? labels.from : labels.to;
+    return html`<${Card} title=${name}><${Empty}>Only in ${label}.<//><//>`;
+  }
+  const cell = (row, isUnknown) =>
+    row
+      ? html`<p class="message"><${Value} ...${row} /></p><small>${row.origin}</small>`
+      : html`<em class="muted">${isUnknown ? "unknown or secret" : "not set"}</em>`;
+  const columns = {
+    Key: ({ key }) => html`<code class="message">${key}</code>`,
+    [`In ${labels.from}`]: (key) => cell(key.from, key.unknown),
+    [`In ${labels.to}`]: (key) => cell(key.to, key.unknown),
+  };
+  return html`<${TableCard} title=${name} columns=${columns} rows=${keys} />`;
+}

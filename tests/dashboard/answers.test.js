@@ -1,0 +1,106 @@
+// What a user who may read no Secret learns: values, origins, a search, a comparison, and the
+// change that waits for their approval.
+
+import assert from "node:assert/strict";
+import { after } from "node:test";
+import { audit, browser, chapter, go, open, shows } from "./browser.js";
+import { Namespace } from "./cluster.js";
+import { environments } from "./environments.js";
+
+const [staging, production] = [await Namespace.create(), await Namespace.create()];
+const { write } = await environments(staging, production);
+const other = `--to-namespace=${production.name}`;
+const { url } = await staging.dashboard("--as=viewer", other);
+const page = await open(url);
+const responses = [];
+page.on("response", (response) => {
+  if (/values|search|compare|preview/.test(response.url())) responses.push(response.text());
+});
+const route = `configs/${staging.name}/cart`;
+after(() => browser.close());
+
+chapter("a viewer sees values, their origins, and what is unknown", async () => {
+  await go(page, `${route}/values`);
+  await shows(page, /may not read Secret \S+\/db, which may supply or override values below \/db/);
+  await shows(page, /The pods have these values/);
+  await shows(page, /timeout: 5 platform from ConfigMap \S+\/defaults key values.yaml/, ".tree");
+  await shows(page, /pool: 2 own overrides ConfigMap \S+\/defaults key values.yaml \(4\)/, ".tree");
+  await shows(page, /user: "cart" may be overridden/, ".tree");
+  await audit(page);
+});
+
+chapter("the search finds inherited values, and nothing of a Secret", async () => {
+  await go(page, "configs");
+  await page.getByRole("searchbox").fill("timeout=5");
+  await shows(page, /cart in \S+ \/timeout 5 ConfigMap \S+\/defaults/);
+  await audit(page);
+  await page.getByRole("searchbox").fill("<img");
+  await shows(page, /\/banner "<img src=x>"/);
+  assert.equal(await page.locator("main img").count(), 0);
+  await page.getByRole("searchbox").fill("password");
+  await shows(page, /No key or value matches/);
+});
+
+chapter("two environments stand side by side", async () => {
+  await go(page, "compare");
+  await shows(
+    page,
+    /^\/pool 2 ConfigMap \S+ key values.yaml 20 ConfigMap \S+ key values.yaml$/,
+    "tbody",
+  );
+  await shows(page, new RegExp(`defaults Only in ${staging.name}`));
+  await audit(page);
+  const token = url.hash.split("=")[1];
+  const outside = `${url.origin}/api/compare?from=${staging.name}&to=kube-system`;
+  const response = await fetch(outside, { headers: { authorization: `Bearer ${token}` } });
+  assert.equal(response.status, 404);
+});
+
+chapter("an administrator chooses the namespaces", async () => {
+  const all = await open((await staging.dashboard("-A")).url);
+  await go(all, "compare");
+  await all.getByLabel("Namespace", { exact: true }).fill(production.name);
+  await all.getByLabel("Other namespace").fill(staging.name);
+  await all.getByRole("button", { name: "Compare" }).click();
+  await shows(
+    all,
+    /^\/pool 20 ConfigMap \S+ key values.yaml 2 ConfigMap \S+ key values.yaml$/,
+    "tbody",
+  );
+  await audit(all);
+  await all.close();
+});
+
+chapter("the history leads to the commit", async () => {
+  await write(staging, "cart", "{pool: 3, db: {user: cart}}", "3f2a1c9 Grow the pool");
+  await go(page, `${route}/history`);
+  await shows(page, /Revision 2 current \/pool 3f2a1c9 Grow the pool/, ".revisions");
+});
+
+chapter("an approver sees the values of the change", async () => {
+  await write(staging, "cart", "{pool: 30, db: {user: cart}}", "77b01de Grow it more");
+  const approver = await open((await staging.dashboard("--as=approver")).url);
+  await go(approver, route);
+  await approver.getByRole("button", { name: "Allow", exact: true }).click();
+  await shows(approver, /77b01de Grow it more \/pool: 30 from ConfigMap \S+\/cart/, ".preview");
+  await audit(approver);
+  assert.doesNotMatch(await approver.content(), /hunter/);
+  await approver.close();
+  await go(page, `${route}/values`);
+  await shows(page, /the pods may have others: .*\/pool in configmap\/cart/);
+  await write(staging, "cart", "{pool: 3, db: {user: cart}}");
+});
+
+chapter("a shared config is marked if a dependent config has rejected its change", async () => {
+  await go(page, "configs");
+  await shows(page, /^(?!.*Rejected by).*defaults/, "tbody");
+  await write(staging, "defaults", "timeout: never");
+  await shows(page, /defaults Config in \S+ Up to date Rejected by 2 dependent configs/, "tbody");
+  await audit(page);
+});
+
+chapter("no response has had anything of a Secret", async () => {
+  const texts = (await Promise.allSettled(responses)).map(({ value }) => value).join();
+  assert.match(texts, /timeout/);
+  assert.doesNotMatch(texts, /hunter|password/);
+});
