@@ -33,7 +33,7 @@ await take("taken-back", "configs/shop/search", /positive.*size: 0/, {
   colorScheme: "dark",
 });
 await take("values", "configs/shop/payments/values", /redacted/, { height: 720 });
-await take("history", `${checkout}/history`, /oneClick/, { height: 670 });
+await take("history", `${checkout}/history`, /oneClick: true/, { height: 670 });
 await take("pods", `${checkout}/pods`, /eu-west-1c/, {});
 await take("locks", "locks", /orders-1/, { height: 500 });
 await take("counters", "counters", /342/, { height: 420 });
@@ -44,9 +44,8 @@ await take("confirm", checkout, /left to bake/, { height: 840, click: "Abort" })
 
 const [staging, production] = [await Namespace.create("stage"), await Namespace.create("prod")];
 await environments(staging, production);
-await page.goto(`${(await staging.dashboard("-A", "--to-namespace=prod")).url}`);
-await page.getByRole("searchbox").fill("timeout=5");
-await take("search", "configs", /searched/, { height: 680 });
 await page.goto(`${(await staging.dashboard("--to-namespace=prod")).url}`);
+await page.getByRole("searchbox").fill("timeout=5");
+await take("search", "configs", /searched/, { height: 560 });
 await take("compare", "compare", /Only in/, { height: 520 });
 await browser.close();

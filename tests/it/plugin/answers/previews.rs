@@ -46,11 +46,9 @@ async fn a_preview_names_what_it_could_not_check() {
     preview(staging, "app: {pool: 2}", EDITOR).says(0, "revision 1 stays");
 
     bind(platform, "owner", "edit").await;
-    let unlisted = format!(
-        "you may not list the configs of namespace {}",
-        staging.namespace
-    );
-    preview(platform, "timeout: 6", "--as owner").says(5, &unlisted);
+    let unlisted = preview(platform, "timeout: 6", "--as owner");
+    unlisted.says(5, "not checked: you may not list the configs of");
+    unlisted.says(5, &staging.namespace);
     preview(platform, "timeout: 5", "--as owner").says(0, "revision 1 stays");
 
     // The sources of a pinned config do not tell what its readers get.
