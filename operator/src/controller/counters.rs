@@ -15,7 +15,8 @@ use crate::{
     store::counters::CounterLook,
 };
 
-/// Returns a warning if a pod's metrics have no counter of requests, and looks again if that is due.
+/// Returns a warning if a pod's metrics have no counter of requests, and looks again if that is
+/// due.
 pub(super) fn warning(
     operator: &Arc<Operator>,
     config: &DistributedConfig,

@@ -48,7 +48,8 @@ impl<'a> Release<'a> {
         Ok(log.map_err(|error| error.to_string())?.trim().to_owned())
     }
 
-    /// Waits until all pods are ready, and have started on this value. Returns how many have crashed.
+    /// Waits until all pods are ready, and have started on this value. Returns how many have
+    /// crashed.
     async fn until_all_run(&self, value: &str) -> usize {
         let replicas = self.values["replicas"].as_u64().unwrap_or(2);
         wait_for(&format!("all pods to run {value}"), || async {

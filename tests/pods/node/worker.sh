@@ -1,11 +1,11 @@
 #!/bin/sh
 # Works under a lock and on a message once the file /go exists, and prints a word for each step of
-# that work. It stops when the time is over that the sidecar has last granted.
+# that work. It stops before the time is over that the sidecar has last granted.
 
 # A grant lasts 15 s. The rest is for the drift of clocks, and for a clock that counts whole seconds.
 VALID_FOR=13
 
-field() { sed -n "s/.*\"$1\":\"\{0,1\}\([^\",.}]*\).*/\1/p"; } # without a number's fraction
+field() { sed -n "s/.*\"$1\":\"\([^\"]*\)\".*/\1/p"; }
 clock() { cut -d. -f1 /proc/uptime; }
 
 # ask METHOD PATH BODY

@@ -268,7 +268,8 @@ pub enum Event {
     FullCluster,
     /// The kubelet of one pod never answers again.
     NodeLoss,
-    /// A node is cut off, and Kubernetes marks it only after a while. Without a time, it stays away.
+    /// A node is cut off, and Kubernetes marks it only after a while. Without a time, it stays
+    /// away.
     NodeOutage {
         node: usize,
         seconds: Option<u64>,

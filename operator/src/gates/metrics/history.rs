@@ -164,8 +164,8 @@ impl History {
         (self.counters.values()).any(|counter| counter.series.total().baseline.seconds > 0.0)
     }
 
-    /// Takes all that pods have served without the revision for the baseline, as for the only pod of
-    /// a workload.
+    /// Takes all that pods have served without the revision for the baseline, as for the only pod
+    /// of a workload.
     fn remember_past(&mut self, totals: impl Iterator<Item = Totals>) {
         for (name, total) in totals.flatten().take(MAX_SERIES) {
             let series = &mut self.counters.entry(name).or_default().series;

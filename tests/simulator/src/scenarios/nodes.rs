@@ -1,5 +1,5 @@
-//! A node is lost at any moment of a change, and may come back. The pods have sidecars, or belong to
-//! a protected workload.
+//! A node is lost at any moment of a change, and may come back. The pods have sidecars, or belong
+//! to a protected workload.
 
 use std::time::Duration;
 

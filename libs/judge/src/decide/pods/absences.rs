@@ -1,8 +1,9 @@
 //! Decides once which pods take part: a pod on a node that does not answer takes none.
 //!
-//! Such a pod can neither try a change nor tell how it fares, and may stay for as long as its node is
-//! away. So it leaves the lists before any rule chooses, counts or compares pods. Guarantees that at
-//! least one pod stays in the lists, so that no step passes and no config is ready without a witness.
+//! Such a pod can neither try a change nor tell how it fares, and may stay for as long as its node
+//! is away. So it leaves the lists before any rule chooses, counts or compares pods. Guarantees
+//! that at least one pod stays in the lists, so that no step passes and no config is ready without
+//! a witness.
 
 use std::collections::BTreeSet;
 
@@ -56,7 +57,8 @@ fn is_returning(pod: &Pod) -> bool {
 }
 
 /// Whether a canary pod has got a successor because it did not report, and still has not. That is
-/// the earliest sign of a lost node. A pod in trouble takes part, since the change may be the cause.
+/// the earliest sign of a lost node. A pod in trouble takes part, since the change may be the
+/// cause.
 fn is_silent(pod: &Pod, head: Option<&Head>, inputs: &RolloutInputs) -> bool {
     let Some(state) = head.map(|head| &head.rollout_state) else {
         return false;

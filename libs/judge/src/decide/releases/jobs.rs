@@ -1,8 +1,8 @@
 //! Decides which Jobs start on a change that is not published yet.
 //!
 //! A migration must read the values of its own release. But a pod does not show whether a deploy or
-//! a `CronJob` has made its Job, and workers come in crowds. So a Job gets the change only if it has
-//! an image that is new to the config, or is the first Job since the change. It then keeps the
+//! a `CronJob` has made its Job, and workers come in crowds. So a Job gets the change only if it
+//! has an image that is new to the config, or is the first Job since the change. It then keeps the
 //! change, as it would without Quorate, even if other pods reject it.
 
 use quorate_crds::{HealthState, JobRun, JobStart, Strategy, head::Head};

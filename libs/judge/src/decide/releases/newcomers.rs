@@ -1,9 +1,9 @@
 //! Gives the change that is on trial to a new pod that cannot start on the published files.
 //!
 //! A deploy that adds a member to a StatefulSet often adds its name to the config too. The template
-//! stays as it is, so the new member gets the change at once, and any other new pod when it fails to
-//! start. Such a *newcomer* may be down for any other reason, so it judges nothing until it works,
-//! and a workload has one at a time.
+//! stays as it is, so the new member gets the change at once, and any other new pod when it fails
+//! to start. Such a *newcomer* may be down for any other reason, so it judges nothing until it
+//! works, and a workload has one at a time.
 
 use quorate_crds::{Release, pod_id};
 

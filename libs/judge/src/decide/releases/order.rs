@@ -22,8 +22,8 @@ use crate::{
 const MAX_TEMPLATES: usize = 4;
 const MAX_PREDECESSORS: usize = 3;
 
-/// The head with the digests that its pod specs have now, or `None` if it has those already. Earlier
-/// operators left the probes out, and their digest is the start of the present one.
+/// The head with the digests that its pod specs have now, or `None` if it has those already.
+/// Earlier operators left the probes out, and their digest is the start of the present one.
 pub(super) fn with_present_digests(head: &Head, inputs: &RolloutInputs) -> Option<Head> {
     let releases = &head.rollout_state.health.releases;
     let outdated = inputs.templates().filter_map(|pod| {

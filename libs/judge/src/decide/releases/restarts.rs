@@ -1,9 +1,9 @@
 //! Lets a change that comes with a restart be the first files of the restarted pods.
 //!
-//! A *restart* is a new template with an unchanged pod spec, as after `kubectl rollout restart` or a
-//! chart's checksum. Its pods can use the published files too, so the change keeps its canary: one
-//! pod starts on it, and all do once the first step has passed. Until then, the further pods of a
-//! Deployment wait for their files, as long as that costs no capacity.
+//! A *restart* is a new template with an unchanged pod spec, as after `kubectl rollout restart` or
+//! a chart's checksum. Its pods can use the published files too, so the change keeps its canary:
+//! one pod starts on it, and all do once the first step has passed. Until then, the further pods of
+//! a Deployment wait for their files, as long as that costs no capacity.
 
 use std::collections::BTreeMap;
 

@@ -100,8 +100,8 @@ fn tries_with_restart(pod: &Pod, report: Option<&ReplicaReport>, head: &Head) ->
         || (trial.admits(&id) && (has_started_on_it || pod.health.start.ready.is_none()))
 }
 
-/// Whether a pod of a restart has started on a change that was then found to be bad, and still runs.
-/// Its program may have read the change only at its start, so the old files need not heal it.
+/// Whether a pod of a restart has started on a change that was then found to be bad, and still
+/// runs. Its program may have read the change only at its start, so the old files need not heal it.
 fn has_rejected_start(pod: &Pod, head: &Head) -> bool {
     let state = &head.rollout_state;
     let trial = (pod.health.template.as_ref()).and_then(|template| restart_of(template, head));

@@ -1,7 +1,8 @@
-//! Gives a successor to a canary pod whose node is lost, and notices a change that takes nodes down.
+//! Gives a successor to a canary pod whose node is lost, and notices a change that takes nodes
+//! down.
 //!
-//! Kubernetes marks a lost node only after about 50 s, so a canary pod that does not report gets its
-//! successor before that. The change itself may be what silences the pods, as that of a network
+//! Kubernetes marks a lost node only after about 50 s, so a canary pod that does not report gets
+//! its successor before that. The change itself may be what silences the pods, as that of a network
 //! plugin can. So a silent successor is replaced only once its node is marked, and the change is
 //! rolled back if it alone explains the loss of two nodes.
 
