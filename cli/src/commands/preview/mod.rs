@@ -1,8 +1,8 @@
 //! `diff -f`: what applying manifests would publish, and which pods would be asked. Only reads.
 //!
-//! The objects of the manifests are [`applied`] to those in the cluster, and the operator's code
-//! resolves each of their [`dependents`] in both [`worlds`]. [`forecast`] compares the two, and
-//! [`report`] prints the result.
+//! The objects of the manifests are `applied` to those in the cluster, and the operator's code
+//! resolves each of their `dependents` in both `worlds`. `forecast` compares the two, and
+//! `report` prints the result.
 
 mod applied;
 mod dependents;
