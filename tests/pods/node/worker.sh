@@ -2,8 +2,8 @@
 # Works under a lock and on a message once the file /go exists, and prints a word for each step of
 # that work. It stops before the time is over that the sidecar has last granted.
 
-# A grant lasts 15 s. The rest is for the drift of clocks, and for a clock that counts whole seconds.
-VALID_FOR=13
+# How long a message is safe after an extension by 15 s, whose answer names no time.
+EXTENSION=14
 
 field() { sed -n "s/.*\"$1\":\"\([^\"]*\)\".*/\1/p"; }
 clock() { cut -d. -f1 /proc/uptime; }
@@ -22,9 +22,11 @@ work() {
     deadline=0
     while :; do
         asked_at=$(clock)
-        if ask "$2" "$3" "$4" | grep -q '^HTTP/1.1 20'; then
-            deadline=$((asked_at + VALID_FOR))
-        fi
+        answer=$(ask "$2" "$3" "$4")
+        valid_for=$(echo "$answer" | sed -n 's/.*"validFor":\([0-9]*\).*/\1/p')
+        case $answer in
+            'HTTP/1.1 20'*) deadline=$((asked_at + ${valid_for:-$EXTENSION} - 1)) ;;
+        esac
         [ "$(clock)" -lt "$deadline" ] || return 0
         echo "$1"
     done

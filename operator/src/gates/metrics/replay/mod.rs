@@ -168,6 +168,18 @@ fn the_only_pod_is_compared_with_its_own_past() {
 }
 
 #[test]
+fn old_pods_that_end_after_one_reading_are_still_the_baseline() {
+    let after = |now| {
+        let mut replay = Replay::new(false);
+        replay.repeat(1, now, good(500));
+        replay.has_old_pods = false;
+        replay.repeat(6, now, IDLE)
+    };
+    says(&after(broken(50)), "Worse");
+    says(&after(good(50)), "Ok(");
+}
+
+#[test]
 fn a_gross_difference_counts_however_quiet_the_service() {
     #[rustfmt::skip]
     let cases = [
