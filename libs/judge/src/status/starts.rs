@@ -63,7 +63,11 @@ fn of_jobs(head: &Head, namespace: &str) -> Vec<String> {
             .filter(|job| is_meant(job))
             .collect();
         let names = name_list(meant.iter().map(|job| job.name.as_str()));
-        Some((*meant.first()?, names))
+        let subject = match meant.len() {
+            1 => format!("Job {names} has"),
+            _ => format!("each of the Jobs {names} has"),
+        };
+        Some((*meant.first()?, subject))
     };
     let is_gone = |job: &JobStart| {
         let is_on_trial = (state.rollout.iter()).any(|active| active.proposal.hash == job.change);
@@ -74,23 +78,23 @@ fn of_jobs(head: &Head, namespace: &str) -> Vec<String> {
     let failed = jobs(&|job| job.run == JobRun::FailedWithChange);
     let undone = jobs(&|job| job.run == JobRun::OnChange && is_gone(job));
     let warnings = [
-        older.map(|(first, names)| {
+        older.map(|(first, subject)| {
             format!(
-                "Job {names} has started on the files from before a change that was pending. If it \
+                "{subject} started on the files from before a change that was pending. If it \
                  needs that change, as a migration may, run it again{}",
                 moment(&first.published, head)
             )
         }),
-        failed.map(|(first, names)| {
+        failed.map(|(first, subject)| {
             format!(
-                "Job {names} has failed with the change: `kubectl logs job/{} -n {namespace}` shows \
+                "{subject} failed with the change: `kubectl logs job/{} -n {namespace}` shows \
                  why",
                 first.name
             )
         }),
-        undone.map(|(_, names)| {
+        undone.map(|(_, subject)| {
             format!(
-                "Job {names} has run with a change that was then rolled back or reverted. Its work \
+                "{subject} run with a change that was then rolled back or reverted. Its work \
                  is not undone, so check that it suits the files that the pods have"
             )
         }),

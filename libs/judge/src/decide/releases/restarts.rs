@@ -147,11 +147,9 @@ impl<'a> Step<'a> {
     }
 
     /// Whether no first pod is needed. Under Quorum, pods wait for the vote by themselves. A
-    /// protected Deployment stays at its first pods until they have passed.
+    /// protected Deployment needs one, since it has no canary for a new annotation.
     fn admits_all_pods(self, change: &Change<'_>) -> bool {
-        change.step > Some(0)
-            || rollout_of(self.context.spec).strategy == Strategy::Quorum
-            || self.context.inputs.guards.contains_key(self.workload)
+        change.step > Some(0) || rollout_of(self.context.spec).strategy == Strategy::Quorum
     }
 
     fn has_files(self, id: &str) -> bool {

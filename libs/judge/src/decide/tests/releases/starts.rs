@@ -236,12 +236,12 @@ fn the_rollback_of_a_checksum_is_a_restart_too() {
 }
 
 #[test]
-fn a_protected_deployment_paces_its_restart_and_its_halt_ends_the_trial() {
+fn a_protected_restart_keeps_its_canary_and_its_halt_ends_the_trial() {
     let judging = || {
         let mut web = Web::new(&one_step());
         web.inputs.guards.insert("web".into(), Guard::Judging);
         web.write("new").create("ar1").create("ar2");
-        assert!(web.admits("ar1") && web.admits("ar2"));
+        assert!(web.admits("ar1") && !web.admits("ar2"));
         web.start("ar1", 2).serve("ar1").after(1).after(30);
         assert_eq!(web.published(), "old");
         web
