@@ -363,7 +363,8 @@ fn a_canary_waits_60_s_for_a_silent_minority() {
         let asked = selected(&fleet);
         assert_eq!(asked.len(), 4);
         report_all(&mut fleet, |n| asked[silent..].contains(&n));
-        for (seconds, expected) in [(0, 1), (59, 1), (1, published)] {
+        // After 20 s they get successors, which are silent too.
+        for (seconds, expected) in [(0, 1), (20, 1), (59, 1), (1, published)] {
             advance(&mut fleet, seconds);
             run_until_idle(&mut fleet);
             assert_eq!(revision(&fleet), expected, "{silent} silent pods");

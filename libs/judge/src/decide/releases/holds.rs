@@ -19,7 +19,7 @@ use crate::{
         pods::{Baseline, Exposure},
         verdict::archive::archived_as,
     },
-    observed::{Log, Pod, ReplicaReport},
+    observed::{Log, ReplicaReport},
 };
 
 /// The most candidates that the pods of one pod spec keep.
@@ -91,15 +91,6 @@ struct Publication<'a> {
 }
 
 impl Publication<'_> {
-    /// Whether a pod spec has pods, and none of them has ever been ready. It has no files to keep.
-    fn has_never_worked(&self, spec: &PodSpecFiles) -> bool {
-        let is_own = |pod: &&Pod| (pod.health.template.iter()).any(|of| spec.has(&of.hash));
-        let mut own = self.inputs.pods.iter().filter(is_own).peekable();
-        let is_young = |pod: &Pod| pod.health.created_at >= self.before.decided_at.as_second();
-        own.peek().is_some()
-            && own.all(|pod| is_young(pod) && !Exposure { pod, since: 0 }.has_worked())
-    }
-
     fn apply_to(&self, release: &mut Release) {
         let (before, head) = (self.before, self.head);
         let hold = |secrets_of: Option<i64>| {
@@ -132,7 +123,7 @@ impl Publication<'_> {
                 // independent.
                 let secrets_of = (!self.spec.has_independent_source()).then_some(head.revision);
                 for spec in &mut release.predecessors {
-                    if self.is_forced || self.has_never_worked(spec) {
+                    if self.is_forced {
                         spec.follow_published();
                     } else if was_spared || content.harms_predecessors {
                         spec.hold = spec.hold.or_else(|| hold(secrets_of));
