@@ -169,7 +169,12 @@ impl<'a> Twin<'a> {
     }
 
     pub async fn set_template(&self, version: Version) -> Result<()> {
-        let template = manifests::template(self.scenario, version);
+        let mut template = manifests::template(self.scenario, version);
+        // Its volumes would give pods with a sidecar a new pod spec, and a checksum must not.
+        let has_checksum = self.scenario.workload.releases.settings == Delivery::Checksum;
+        if has_checksum && self.scenario.config.is_some() {
+            template = json!({"metadata": template["metadata"]});
+        }
         self.patch_spec(json!({"template": template})).await
     }
 
