@@ -291,7 +291,7 @@ chart-check: build-test ## tests the chart: lint, every value toggle on a real A
 	@$(RUN) --package quorate-tests --filter chart:: $(MESSAGES)
 
 .PHONY: compat
-compat: build-test ## checks that all which a release offered or stored still works; REPLAYS=all also replays the protected workloads of the middle releases; RELEASE=NAME then records this commit as one, and raises the version
+compat: build-test ## checks the interfaces of the latest release, and the stored objects of all releases; REPLAYS=all also replays the protected workloads of the middle releases; RELEASE=NAME then records this commit as one, and raises the version
 	@tests/compat/run.sh $(MESSAGES) $(RELEASE)
 
 manifest: ## writes the one-file install manifest to target/quorate.yaml

@@ -35,7 +35,7 @@ Left out:
 ${no_pods:-}  make test-all   the other end-to-end tests, chart and policies, guides, drills, the dashboard, the
                   Python and Go clients, file readers, random searches, crowds and large inputs,
                   examples in comments, simulator, models, twins and fault rounds
-  make compat     the interfaces and stored data of each release
+  make compat     the interfaces of the latest release, and the stored data of all releases
   make check      formatting, linters and links
   make soak       more seeds and applications, long random searches, and outages in real time
 END

@@ -1,4 +1,4 @@
-"""Checks that this checkout offers all that the releases did: docs/development/compatibility.md.
+"""Checks the two promises of docs/development/compatibility.md.
 
 compat.py MESSAGES          checks; MESSAGES is cargo's JSON output of the tests' build
 compat.py MESSAGES NAME     records this checkout as a release, and raises the version
@@ -19,11 +19,12 @@ from pathlib import Path
 import client_go
 import client_java
 import client_python
+import client_rust
 import facts
+import helm_values
+import intended
 import names
 import outputs
-import rust
-import rustdoc
 import sources
 from facts import Facts, Json
 
@@ -32,10 +33,11 @@ ROOT = HERE.parent.parent
 BUILD = ROOT / "target/debug"
 CRDS = ROOT / "crds"
 RELEASES = HERE / "releases"
+OFFERED = RELEASES / "offered.json"
+BREAKS = HERE / "breaks.yaml"
 VERSION = ROOT / "hack/release/version.py"
 OLDEST = "178283b"
 PROGRAMS = ("kubectl-quorate", "quorate-operator", "quorate-sidecar")
-CRATES = ("quorate_client", "quorate_coordination", "quorate_crds")
 CONTROL_PLANES = 3
 # The recordings of protected workloads, each with its scripts record_NAME.py and replay_NAME.py.
 PROTECTED = ("workloads", "verdicts", "versions")
@@ -47,8 +49,7 @@ AGE = "300"
 
 def lines(file: Path) -> list[str]:
     """Returns the lines of a list, without comments."""
-    text = file.read_text() if file.exists() else ""
-    return [line for line in text.splitlines() if line and not line.startswith("#")]
+    return [line for line in file.read_text().splitlines() if line and not line.startswith("#")]
 
 
 def help_of(program: str, words: list[str], build: Path = BUILD) -> str:
@@ -56,15 +57,13 @@ def help_of(program: str, words: list[str], build: Path = BUILD) -> str:
     return subprocess.check_output([build / program, *words, "-h"], env={}, text=True)
 
 
-def offered(messages: Path) -> Facts:
-    """Returns the facts that need no cluster."""
+def offered(messages: Path, release: str) -> Facts:
+    """Returns the facts that need no cluster. The release's manual selects those of Rust."""
     found = sources.of_checkout(ROOT) | names.of_checkout(ROOT)
     found |= client_python.of_folder(ROOT / "sdk/python") | client_go.of_folder(ROOT / "sdk/go")
-    found |= client_java.of_checkout()
+    found |= client_java.of_checkout() | client_rust.of_manual(release, messages)
     for program in PROGRAMS:
         found |= outputs.of_help(f"command {program}", partial(help_of, program), [])
-    for crate in CRATES:
-        found |= rust.Crate(rustdoc.of_crate(crate, messages)).facts
     return found
 
 
@@ -133,44 +132,58 @@ class Replays(ThreadPoolExecutor):
             print(f"{seconds:9.0f}  {name}")
 
 
-def recorded(release: str) -> Facts:
-    """Returns what a release offered."""
-    return dict(json.loads((RELEASES / release / "offered.json").read_text()))
+def recorded(file: Path) -> Facts:
+    """Returns the facts that were recorded with a release."""
+    return dict(json.loads(file.read_text()))
 
 
-def check(messages: Path, *, replays_all: bool) -> list[str]:
-    """Returns the problems with all releases."""
-    releases = lines(RELEASES / "order.txt")
-    only_opened = [] if replays_all else in_the_middle(protected(releases), releases[-1])
+def replayed(messages: Path, releases: list[str], only_opened: list[Path]) -> dict[str, Facts]:
+    """Returns what this build shows for the objects of each release, and with the last, offers."""
     with Replays(releases, only_opened) as replays:
-        now = offered(messages)
+        interfaces = offered(messages, releases[-1])
+        for release in releases:
+            for file in (RELEASES / release).glob("values.json"):
+                helm_values.replay(file)
     replays.print_seconds()
-    harmless, latest = set(lines(HERE / "harmless.txt")), recorded(releases[-1])
-    problems = [f"harmless.txt excuses no loss: {one}" for one in harmless if ": now " not in one]
-    for release in releases:
-        old, gaps = recorded(release), set(lines(RELEASES / release / "gaps.txt"))
-        corrected = facts.outputs_among(lines(RELEASES / release / "corrected.txt"))
-        found = facts.breaks(old, now | replays.shown(release)) - harmless - corrected
-        verdict = facts.verdict(found, gaps, inherited=facts.breaks(old, latest))
-        problems += [f"{release}: {problem}" for problem in verdict]
-        print(f"{release}: {len(old)} subjects, {len(gaps)} known gaps, {len(verdict)} problems")
-    return problems
+    now = {release: replays.shown(release) for release in releases}
+    now[releases[-1]] |= interfaces
+    return now
+
+
+def check(now: dict[str, Facts]) -> list[str]:
+    """Returns the problems with the latest release's interfaces, and with all stored objects."""
+    *_, latest = now
+    found = facts.breaks(recorded(OFFERED), now[latest])
+    for release, shown in now.items():
+        old = recorded(RELEASES / release / "shown.json")
+        found |= {f"{release} {one}" for one in facts.breaks(old, shown)}
+        print(f"{release}: {len(old)} values of the plugin's output compared")
+    return intended.problems(found, BREAKS.read_text(), (ROOT / "CHANGELOG.md").read_text())
+
+
+def accept_breaks(now: dict[str, Facts]) -> None:
+    """Makes the outputs that were changed on purpose the expected ones, and empties their list."""
+    for release, shown in now.items():
+        file = RELEASES / release / "shown.json"
+        facts.write(file, {subject: shown[subject] for subject in recorded(file).keys() & shown})
+    BREAKS.write_text(intended.emptied(BREAKS.read_text()))
 
 
 def add(messages: Path, release: str) -> None:
     """Records this checkout as a release."""
-    if release in lines(RELEASES / "order.txt"):
-        sys.exit(f"{release} is recorded already, and a release never changes")
-    (RELEASES / release).mkdir(exist_ok=True)
-    on_cluster("record.py", CRDS, RELEASES / release / "stored.json")
+    folder = RELEASES / release
+    folder.mkdir(exist_ok=True)
+    on_cluster("record.py", CRDS, folder / "stored.json")
+    on_cluster("helm_values.py", folder / "values.json")
     for name in RECORDED:
-        on_cluster(f"record_{name}.py", RELEASES / release / f"{name}.json")
-    with Replays([release], only_opened=[]) as replays:
-        facts.write(RELEASES / release / "offered.json", offered(messages) | replays.shown(release))
+        on_cluster(f"record_{name}.py", folder / f"{name}.json")
+    found = replayed(messages, [release], only_opened=[])[release]
+    shown = facts.outputs_among(found)
+    facts.write(folder / "shown.json", shown)
+    facts.write(OFFERED, {subject: found[subject] for subject in found.keys() - shown})
     with (RELEASES / "order.txt").open("a") as order:
         print(release, file=order)
-    commit = subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT)
-    (ROOT / "hack/skew-base").write_bytes(commit)
+    (ROOT / "hack/skew-base").write_text(client_rust.git("rev-parse", f"{release}^{{commit}}"))
     # With the same version, an upgrade would keep the image of the released operator.
     subprocess.check_call([VERSION, "next"])
 
@@ -180,10 +193,17 @@ def main(arguments: list[str]) -> None:
     replays = os.environ.get("REPLAYS", "")
     if len(arguments) not in (1, 2) or replays not in ("", "all"):
         sys.exit(__doc__)
-    if problems := check(Path(arguments[0]), replays_all=replays == "all" or len(arguments) == 2):
+    messages, new = Path(arguments[0]), arguments[1:]
+    releases = lines(RELEASES / "order.txt")
+    if set(new) & set(releases):
+        sys.exit(f"{new[0]} is recorded already, and a release never changes")
+    only_opened = [] if replays or new else in_the_middle(protected(releases), releases[-1])
+    now = replayed(messages, releases, only_opened)
+    if problems := check(now):
         sys.exit("\n".join([*problems, "docs/development/compatibility.md says what to do."]))
-    for release in arguments[1:]:
-        add(Path(arguments[0]), release)
+    for release in new:
+        add(messages, release)
+        accept_breaks(now)
 
 
 if __name__ == "__main__":

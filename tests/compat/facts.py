@@ -10,9 +10,7 @@ of its facts says how that fact may change:
 """
 
 import json
-import re
 from collections.abc import Iterator
-from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
@@ -20,44 +18,29 @@ Json = Any
 Facts = dict[str, dict[str, Json]]
 
 DEMANDS = ("needs ", "max", "min", "only ")
-# The fact of a deprecated Rust type that names its successor.
-ALIAS = "alias of"
 
 
 def breaks(old: Facts, new: Facts) -> set[str]:
     """Returns what is gone or narrower. A subject that is gone stands for all below it."""
     found = set()
-    aliases = {(name.split()[-1], facts[ALIAS]) for name, facts in new.items() if ALIAS in facts}
     for subject, facts in old.items():
         parent = subject.rpartition(" ")[0]
         if subject in new:
-            own = aliases if subject.startswith("rust ") else set()
-            found |= {f"{subject}: {change}" for change in changes(facts, new[subject], own)}
+            found |= {f"{subject}: {change}" for change in changes(facts, new[subject])}
         elif parent in new or parent not in old:
             found.add(f"{subject}: is gone")
     return found
 
 
-def is_same(old: Json, new: Json, aliases: set[tuple[str, str]]) -> bool:
-    """Compares two offers. A type may have a new name, if its old one is an alias of that."""
-    if not (isinstance(old, str) and isinstance(new, str)):
-        return bool(old == new)
-    words = zip_longest(re.split(r"\b", old), re.split(r"\b", new))
-    return all(before == now or (before, now) in aliases for before, now in words)
-
-
-def changes(
-    old: dict[str, Json], new: dict[str, Json], aliases: set[tuple[str, str]]
-) -> Iterator[str]:
+def changes(old: dict[str, Json], new: dict[str, Json]) -> Iterator[str]:
     """Yields the offers that changed, and the demands that grew."""
     for name, value in old.items():
         if name.startswith(DEMANDS):
             continue
-        current = next((one for one in new if is_same(name, one, aliases)), None)
-        if current is None:
+        if name not in new:
             yield f"lost {name}"
-        elif not is_same(value, new[current], aliases):
-            yield f"{name} is now {json.dumps(new[current])}"
+        elif new[name] != value:
+            yield f"{name} is now {json.dumps(new[name])}"
     for name, value in new.items():
         if name.startswith("only ") and name in old:
             yield from (f"lost {json.dumps(one)}" for one in old[name] if one not in value)
@@ -74,22 +57,9 @@ def is_tighter(name: str, old: Json, new: Json) -> bool:
     return bool(new != old)
 
 
-def outputs_among(findings: list[str]) -> set[str]:
-    """Returns the findings about what the plugin prints, which alone can be a wrong result."""
-    return {finding for finding in findings if finding.startswith("output `")}
-
-
-def verdict(found: set[str], gaps: set[str], inherited: set[str]) -> list[str]:
-    """Returns the problems of one release. Only what the last release lacked may be a gap."""
-    # An alias brings back what was gone, perhaps only in part.
-    gone = [one.removesuffix(": is gone") for one in inherited if one.endswith(": is gone")]
-    parts = tuple(subject + end for subject in gone for end in " :")
-    new = [gap for gap in sorted(gaps - inherited) if not gap.startswith(parts)]
-    return [
-        *sorted(found - gaps),
-        *(f"this gap is closed, so delete its line: {gap}" for gap in sorted(gaps - found)),
-        *(f"the known gaps must not grow: {gap}" for gap in new),
-    ]
+def outputs_among(found: Facts) -> Facts:
+    """Returns what the plugin has printed about stored objects."""
+    return {subject: own for subject, own in found.items() if subject.startswith("output `")}
 
 
 def write(file: Path, entries: dict[str, Json]) -> None:

@@ -7,6 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import facts
+import record_defaults
 import record_deploys
 import record_features
 import record_sharing
@@ -133,6 +134,11 @@ def main(build: Path, crds: Path, file: Path) -> None:
         kubectl("create", "--filename", record_deploys.OBJECTS)
         record_deploys.deploy(programs)
         record_deploys.use_up_give_backs(programs)
+        for pod in record_defaults.PODS:
+            create_pod(pod, "plain")
+        kubectl("create", "--filename", record_defaults.OBJECTS)
+        record_defaults.change(programs)
+        record_defaults.use_up_attempts(programs)
         coordinate(programs)
         record_deploys.offer(programs)
     objects = stored()

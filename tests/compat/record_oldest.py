@@ -6,17 +6,13 @@ BUILD is the output of hack/oldest.sh. Run it by `with-cluster`, like record.py.
 import json
 import subprocess
 import sys
-from functools import partial
 from pathlib import Path
 
 import facts
-import outputs
-import schemas
 from cluster import Programs, get, kubectl, until
-from compat import OLDEST, PROGRAMS, RELEASES, ROOT, help_of, recorded
-from facts import Facts
+from compat import OLDEST, RELEASES, ROOT
 from record import KEYS, hold_a_lock, install, start, stored
-from replay_oldest import OBJECTS, READS
+from replay_oldest import OBJECTS
 
 
 def propose(name: str, version: int) -> None:
@@ -53,8 +49,7 @@ def coordinate(programs: Programs) -> None:
 
 
 def main(build: Path) -> None:
-    """Records the objects, and adds what only the programs can tell to the release's facts."""
-    found: Facts = {}
+    """Records the objects."""
     with Programs(build) as programs:
         archive = subprocess.check_output(["git", "archive", OLDEST, "crds"], cwd=ROOT)
         subprocess.run(["tar", "-x", "-C", programs.folder], input=archive, check=True)
@@ -62,16 +57,7 @@ def main(build: Path) -> None:
         start(programs, OBJECTS)
         roll_out(programs)
         coordinate(programs)
-        found |= schemas.of_openapi(programs.api("openapi.json"))
     facts.write(RELEASES / OLDEST / "stored.json", stored())
-    with Programs(build) as programs:
-        for line in READS:
-            found |= outputs.of_json(f"output `{line}`", programs.plugin(line), exact=True)
-    for program in PROGRAMS:
-        found |= outputs.of_help(f"command {program}", partial(help_of, program, build=build), [])
-    kinds = ("api ", "command ", "output ")
-    kept = {key: value for key, value in recorded(OLDEST).items() if not key.startswith(kinds)}
-    facts.write(RELEASES / OLDEST / "offered.json", kept | found)
 
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 
 import outputs
+import replay_defaults
 import replay_deploys
 import replay_features
 import replay_sharing
@@ -150,6 +151,7 @@ def main(build: Path, crds: Path, file: Path) -> None:
         replay_features.postpone(objects)
     has_sharing = replay_sharing.are_among(objects)
     has_deploys = replay_deploys.are_among(objects)
+    has_defaults = replay_defaults.are_among(objects)
     shift = replay_deploys.shift(objects) if has_deploys else timedelta()
     objects = json.loads(moved(json.dumps(objects), shift))
     load(objects, crds)
@@ -158,6 +160,7 @@ def main(build: Path, crds: Path, file: Path) -> None:
         reads = READS + (replay_features.READS if has_features else ())
         reads += replay_sharing.READS if has_sharing else ()
         reads += replay_deploys.READS if has_deploys else ()
+        reads += replay_defaults.READS if has_defaults else ()
         for line in reads + OTHERS:
             replay.plugin(line, exact=line in reads)
         if application := Application(programs) if has_features else None:
@@ -178,6 +181,8 @@ def main(build: Path, crds: Path, file: Path) -> None:
             replay_sharing.proceed(programs)
         if has_deploys:
             replay_deploys.proceed(programs, objects)
+        if has_defaults:
+            replay_defaults.proceed(programs, objects)
         print(json.dumps(replay.facts | schemas.of_openapi(programs.api("openapi.json"))))
 
 

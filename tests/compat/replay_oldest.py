@@ -6,7 +6,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-import schemas
 from cluster import Programs, expect, get, kubectl, until
 from facts import Json
 from replay import Replay, load
@@ -22,7 +21,7 @@ READS = (
     "lock show nightly",
     "queue peek jobs",
     "queue dead jobs",
-    "members list world",
+    "clusterquorum members list world",
 )
 
 
@@ -112,7 +111,7 @@ def coordinate(replay: Replay) -> None:
     # The queue allows one attempt, and those before a redrive do not count.
     for name in ("redriven", "new"):
         (message,) = programs.api("queues/jobs/receive", {})["messages"]
-        expect("the message", (message["item"], message["attempts"]), (f"jobs.{name}", 1))
+        expect("the message", (message["id"], message["attempts"]), (f"jobs.{name}", 1))
     replay.pass_the_lock_on()
 
 
@@ -127,7 +126,7 @@ def main(build: Path, crds: Path, file: Path) -> None:
         check_schemas()
         continue_rollouts(programs)
         coordinate(replay)
-        print(json.dumps(replay.facts | schemas.of_openapi(programs.api("openapi.json"))))
+        print(json.dumps(replay.facts))
 
 
 if __name__ == "__main__":

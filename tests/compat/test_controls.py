@@ -11,16 +11,17 @@ from zipfile import ZipFile
 import client_go
 import client_java
 import client_python
+import client_rust
+import helm_values
 import histories
+import intended
 import names
 import outputs
-import rust
-import rustdoc
 import schemas
 import sources
 import yaml
 from compat import ROOT, help_of, in_the_middle
-from facts import Facts, Json, breaks, outputs_among, verdict
+from facts import Facts, Json, breaks
 
 SCHEMA = """
 required: [a]
@@ -39,15 +40,35 @@ paths:
 Grant: {required: [token], properties: {token: {type: integer}}}
 """
 RUST = """
-mod inner { pub fn open<T: Clone>(name: &str, _: T) -> u32 { 0 } } pub use inner::*;
-#[derive(Clone)] pub struct Options { pub ttl: u8 }
-pub struct Handle { id: u16 }
-impl Handle { pub async fn get(&self) {} }
-pub enum Mode { Shared }
-pub trait Store { fn read(&self); }
-pub trait Deserialize<'de> {}
-pub struct Spec { pub layers: i8 }
-impl<'de> Deserialize<'de> for Spec {}
+pub struct Lock<R>(R);
+impl<R> Lock<R> { pub fn scope(&self, _: u8) {} pub fn internal() {} }
+pub fn open() -> Lock<()> { Lock(()) }
+pub struct Session { pub signs: bool }
+pub enum Error { Busy }
+"""
+BREAKS = """
+breaks:
+- step: old flags
+  findings: ["command * --nudge: is gone", "* spec files []: lost x"]
+harmless: ["crd A: now needs rule r"]
+"""
+CHANGELOG = """# Changelog
+
+## Unreleased
+
+### Upgrade steps
+
+- Rename the old
+  flags: `--nudge` is `--refresh`.
+- Read `--other` too.
+
+### Changes
+
+## 0.1.0
+
+### Upgrade steps
+
+- Another step.
 """
 JAVA = """
 public class Api {
@@ -365,58 +386,75 @@ class Controls(unittest.TestCase):
             ("old", "new, more: 1", None),
         )
 
-    def test_rust(self):
+    def test_what_the_manual_shows_of_rust(self):
         def describe(text):
-            (self.folder / "lib.rs").write_text(text)
-            return rust.Crate(rustdoc.of_file(rust.MIRRORS, self.folder / "lib.rs", [])).facts
+            library = self.folder / "liblib.rlib"
+            build = ["rustc", "--crate-type=lib", f"--crate-name={client_rust.CRATE}", "-o"]
+            subprocess.run([*build, library, "-"], input=text, text=True, check=True)
+            options = [f"--extern={client_rust.CRATE}={library}"]
+            example = f"fn main() {{ {client_rust.CRATE}::open().scope(1) }}"
+            page = "`Lock::scope`, `Session::signs`, `Error::Busy`, and Java's `Job::run`"
+            examples = client_rust.of_examples({"example.rs": example}, options)
+            return examples | client_rust.of_names(page, options)
 
         self.check(
             describe,
             RUST,
-            ("pub use", "use", "open: is gone"),
-            ("&str", "String", "open: fn is now"),
-            ("T: Clone", "T: Clone + Send", "needs T: Send"),
-            ("async ", "", "get: fn is now"),
-            ("#[derive(Clone)]", "", "lost Clone"),
-            ("pub enum Mode {", "#[deprecated] pub type Mode = Kind; pub enum Kind {", None),
-            ("Mode { Shared", "K {} #[deprecated] pub type Mode = K; enum L {", "Shared: is gone"),
-            ("u16", "std::rc::Rc<u16>", "lost Send"),
-            ("u8", "u8, pub wait: u8", "public struct is now"),
-            ("Shared", "Shared, Sole", "public enum is now"),
-            ("read(&self);", "read(&self); fn write(&self);", "needs item write"),
-            ("i8", "i64", "field layers is now"),
-            ("i8", "i8, hidden: i8", "lost public struct"),
-            ("i8", "i8, pub files: i8", None),
-            ("u16", "u16, more: u8", None),
-            ("read(&self);", "read(&self); fn write(&self) {}", None),
-            ("inner", "moved", None),
-            ("name", "title", None),
-        )
-        renamed = "C; #[deprecated] pub type A = C; pub fn f(_: "
-        self.check(
-            describe,
-            "pub struct B; pub struct A; pub fn f(_: A) {}",
-            ("A; pub fn f(_: A", renamed + "C", None),
-            ("A; pub fn f(_: A", renamed + "B", "f: fn is now"),
-            ("A; pub fn f(_: A", renamed + "&C", "f: fn is now"),
+            ("fn scope", "fn run", "rust Lock::scope: is gone"),
+            ("signs", "sign", "rust Session::signs: is gone"),
+            ("Busy", "Held", "rust Error::Busy: is gone"),
+            ("u8", "&str", "rust example.rs: errors is now"),
+            ("internal", "renamed", None),
         )
 
-    def test_known_gaps_only_shrink(self):
-        self.assertEqual(verdict({"a"}, {"a"}, {"a"}), [])
-        self.assertEqual(verdict({"a", "b"}, {"a"}, {"a"}), ["b"])
-        self.assertIn("must not grow", verdict({"b"}, {"b"}, {"a"})[0])
-        self.assertIn("is closed", verdict(set(), {"a"}, {"a"})[0])
-        self.assertEqual(verdict({"a b: lost c"}, {"a b: lost c"}, {"a: is gone"}), [])
-        self.assertIn("must not grow", verdict({"ab: x"}, {"ab: x"}, {"a: is gone"})[0])
+    def test_a_break_needs_its_entry_and_its_upgrade_step(self):
+        flag = "command op --nudge: is gone"
+        found = {flag, "a output `x` spec files []: lost x", "crd A: now needs rule r"}
+
+        def problems(found=found, listed=BREAKS, changelog=CHANGELOG):
+            return "\n".join(intended.problems(found, listed, changelog))
+
+        self.assertEqual(problems(), "")
+        self.assertEqual(problems(found | {"key a: is gone"}), "key a: is gone")
+        self.assertIn("does not find: command", problems(found - {flag}))
+        self.assertIn(flag, problems(listed=intended.emptied(BREAKS)))
+        for old, new, problem in [
+            ("Rename the old", "Rename the", "no upgrade step"),
+            ("`--nudge`", "`--nudges`", "does not name `--nudge`"),
+            ("### Upgrade steps\n\n- Rename", "### Changes\n\n- Rename", "no upgrade step"),
+            ("## Unreleased", "## Unreleased\n\n## 0.2.0", "no upgrade step"),
+        ]:
+            self.assertIn(problem, problems(changelog=CHANGELOG.replace(old, new)))
+        # The step beside it names this flag.
+        other = found | {"command op --other: is gone"}
+        self.assertIn("`--other`", problems(other, BREAKS.replace("* --nudge", "*")))
+        # Only a new demand can be harmless.
+        self.assertIn(flag, problems({flag}, f'{{breaks: [], harmless: ["{flag}"]}}'))
+
+    def test_no_upgrade_step_excuses_the_loss_of_what_users_have_stored(self):
+        listed = "{breaks: [{step: old flags, findings: ['*']}], harmless: []}"
+        for subject, is_stored in [
+            ("value operator replicas", True),
+            ("annotation quorate.io/hook-seconds", True),
+            ("crd Config/v1 spec rollout deadline", True),
+            ("crd ClusterSet/v1", True),
+            ("command op --nudge", False),
+        ]:
+            problems = intended.problems({f"{subject}: is gone"}, listed, CHANGELOG)
+            self.assertEqual(any("stored data" in one for one in problems), is_stored, subject)
+
+    def test_a_helm_value_that_is_accepted_and_ignored(self):
+        chart = shutil.copytree(helm_values.CHART, self.folder / "chart")
+        values = {"operator": {"replicas": 3, "priorityClassName": "high"}}
+        self.assertEqual(helm_values.ignored(chart, values), [])
+        aliases = chart / "templates/_compat.tpl"
+        aliases.write_text(aliases.read_text().replace("operator.replicas:", "operator.other:"))
+        self.assertEqual(helm_values.ignored(chart, values), ["operator.replicas"])
 
     def test_the_oldest_of_each_kind_and_the_latest_release_are_replayed(self) -> None:
         names = "a/workloads a/versions b/workloads b/verdicts c/verdicts d/workloads d/verdicts"
         middle = in_the_middle([*map(Path, names.split())], latest="d")
         self.assertEqual(middle, [Path("b/workloads"), Path("c/verdicts")])
-
-    def test_only_outputs_can_be_corrected(self):
-        output = "output `import` spec: is gone"
-        self.assertEqual(outputs_among([output, "crd Config spec: is gone"]), {output})
 
     def test_histories_keep_their_changes(self) -> None:
         def configs(*changes: Json) -> list[Json]:

@@ -1,0 +1,87 @@
+"""The part of replay.py that continues from the objects of record_defaults.py."""
+
+from cluster import NAMESPACE, Programs, expect
+from facts import Json
+from record_defaults import (
+    CONFIGS,
+    DEFAULT_ATTEMPTS,
+    fail_once,
+    start_sidecars,
+    until_colors,
+    until_nulls,
+    until_reported,
+)
+from record_features import status, until_status
+from record_sharing import set_value
+
+# These commands only read, so they must show the values that the release showed.
+READS = (
+    *(f"status {config}" for config in CONFIGS),
+    "history shortest",
+    "history undone",
+    "history approval",
+    "explain null-kept",
+    "explain null-dropped",
+    "queue peek usual",
+)
+
+
+def are_among(objects: dict[str, Json]) -> bool:
+    """Whether the release was recorded with defaults.yaml."""
+    return f"/registry/quorate.io/distributedconfigs/{NAMESPACE}/shortest" in objects
+
+
+def change_the_shortest(programs: Programs) -> None:
+    """The next change is revision 3, so the upgrade has published nothing."""
+    until_colors(programs, "shortest", "green", "green")
+    set_value("configmap/shortest", "color", "blue")
+    until_colors(programs, "shortest", "blue", "blue")
+    until_status("shortest", revision=3)
+
+
+def approve(programs: Programs, objects: dict[str, Json]) -> None:
+    """The same candidate still waits at its pause, and goes on when it is approved."""
+    until_colors(programs, "approval", "red", "green")
+    stored = objects[f"/registry/quorate.io/distributedconfigs/{NAMESPACE}/approval"]["status"]
+    now = status("approval")
+    expect("the phase at the pause", now["phase"], "Paused")
+    for key in ("uid", "revision", "step"):
+        expect(f"the candidate's {key}", now["candidate"][key], stored["candidate"][key])
+    programs.plugin("resume approval")
+    until_colors(programs, "approval", "green", "green")
+    until_reported("approval", 2)
+
+
+def unpin(programs: Programs) -> None:
+    """The stored pin keeps the undone change out until it is removed."""
+    until_colors(programs, "undone", "red", "red")
+    until_reported("undone", 3)
+    programs.plugin("unpin undone")
+    until_colors(programs, "undone", "green", "green")
+    until_reported("undone", 4)
+
+
+def rotate_beside_the_nulls(programs: Programs) -> None:
+    """Both configs keep their values, and get a new password."""
+    until_nulls(programs, "made-up-1")
+    set_value("secret/nulls", "password", "made-up-2")
+    until_nulls(programs, "made-up-2")
+    for config in ("null-kept", "null-dropped"):
+        until_status(config, phase="Published", revision=2)
+
+
+def spend_the_last_attempt(programs: Programs) -> None:
+    """The queue keeps the number of attempts that was the default when it was created."""
+    expect("the attempts of the message", fail_once(programs)["attempts"], DEFAULT_ATTEMPTS)
+    dead = programs.plugin("queue dead usual")["messages"]
+    expect("the dead letters", [message["id"] for message in dead], ["usual.failing"])
+
+
+def proceed(programs: Programs, objects: dict[str, Json]) -> None:
+    """Continues with all of them, beside a running operator."""
+    start_sidecars(programs)
+    change_the_shortest(programs)
+    approve(programs, objects)
+    unpin(programs)
+    rotate_beside_the_nulls(programs)
+    spend_the_last_attempt(programs)
