@@ -3,9 +3,8 @@
 
   docs.py links          Checks links between the project's own files, with their #anchors, names of
                          pages in other files (docs/coordination/multi-cluster.md), that docs/SUMMARY.md lists every
-                         page, that the functions in docs/design/architecture.md exist, that the
-                         operator's imports run down the list of its modules there, and that the
-                         upgrade notes have a section for each recorded release.
+                         page, that the functions in docs/design/architecture.md exist, and that the
+                         operator's imports run down the list of its modules there.
   docs.py book           Checks links between the pages of the built book, in target/book.
   docs.py width          Finds lines over 100 columns in comments of Rust files and in Markdown.
   docs.py width --wrap   Wraps them.
@@ -23,7 +22,6 @@ from urllib.parse import unquote
 ROOT = Path(__file__).resolve().parent.parent
 WIDTH = 100
 GENERATED = {"docs/reference/api.md"}
-UPGRADE_NOTES = ("docs/reference/upgrade-notes.md", "docs/reference/old-upgrade-notes.md")
 REPOSITORY = re.compile(re.escape("https://github.com/quorate/quorate") + "/(?:blob|tree)/[^/]+/")
 
 FENCE = re.compile(r"\s*(```+|~~~+)")
@@ -148,20 +146,7 @@ def links(names):
     if "docs/design/architecture.md" in names:
         problems += renamed_functions() + missing_tests() + upward_imports()
         problems += upward_imports_of_decide()
-    if UPGRADE_NOTES[0] in names:
-        problems += releases_without_notes()
     return problems
-
-
-def releases_without_notes():
-    """Returns the recorded releases that no section of the upgrade notes starts from."""
-    notes = "\n".join(text_of(name) for name in UPGRADE_NOTES)
-    starts = re.findall(r"^## From (\S+) \(commit (\w+)\) to ", notes, re.M)
-    # A release is recorded under its commit or its tag.
-    known = {name for version, commit in starts for name in (commit, f"v{version}")}
-    releases = re.findall(r"^[^#\s]\S*", text_of("tests/compat/releases/order.txt"), re.M)
-    return [f"{UPGRADE_NOTES[0]}: the release {release} has no section with a heading of the form "
-            '"From X.Y.Z (commit HASH) to NEXT"' for release in releases if release not in known]
 
 
 def renamed_functions():

@@ -21,7 +21,7 @@ PLACES = (
     (("*Containerfile",), r"VERSION="),
     (("docs/reference/releases.md",), r"^"),
     (
-        ("*Containerfile", "*.md", "tests/injection", ":!*upgrade-notes.md", ":!CHANGELOG.md"),
+        ("*Containerfile", "*.md", "tests/injection", ":!CHANGELOG.md"),
         r"quorate\S*[-:]|@refs/tags/v",
     ),
 )

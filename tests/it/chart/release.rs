@@ -124,7 +124,7 @@ fn raising_the_version_leaves_no_old_one() {
     ));
     let images_and_charts = run(
         r"git grep -hoP 'quorate\S*[-:]\K\d+\.\d+\.\d+' -- '*.md' '*.yaml' \
-        '*Containerfile' ':!*upgrade-notes.md' ':!CHANGELOG.md' | sort -u",
+        '*Containerfile' ':!CHANGELOG.md' | sort -u",
     );
     assert_eq!(images_and_charts, "98.8.0");
 }
