@@ -541,7 +541,9 @@ async fn kubectl_shows_queues_and_bad_input_fails() {
     assert_eq!((length.ready, length.claimed, length.dead), (1, 1, 1));
     let live = queue.peek(MessageFilter::Live, 10).await.unwrap();
     assert_eq!(
-        live.iter().map(|item| item.sequence).collect::<Vec<_>>(),
+        live.iter()
+            .map(|(item, _)| item.sequence)
+            .collect::<Vec<_>>(),
         [2, 3]
     );
     let table = cluster

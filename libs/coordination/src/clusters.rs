@@ -11,11 +11,12 @@ use quorate_crds::{ClusterQuorum, KubeconfigRef};
 
 use crate::{
     RegisterError,
-    compat::MIGRATE,
     register::kube_register::{FORBIDDEN, classify},
 };
 
-pub use crate::compat::clusters::*;
+/// The remedy for a missing ClusterQuorum, which may still be stored as a `ClusterSet`.
+pub const HOW_TO_CREATE: &str = "create it (docs/coordination/multi-cluster.md), or convert a \
+    ClusterSet of this name: kubectl quorate clusterquorum migrate";
 
 /// Time limit of a call to a cluster. A cluster that takes longer counts as unreachable.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -142,11 +143,7 @@ async fn read_members(
         .get(|| sets.get_opt(name))
         .await
         .map_err(|failure| unread(failure.to_string()))?;
-    let found = found.ok_or_else(|| {
-        unread(format!(
-            "{MISSING}: create it (docs/coordination/multi-cluster.md), {MIGRATE}"
-        ))
-    })?;
+    let found = found.ok_or_else(|| unread(format!("{MISSING}: {HOW_TO_CREATE}")))?;
     let secrets = Api::namespaced(own.clone(), namespace);
     let (members, _) = read_clients(&secrets, &found, &quorate_client::client, on_overload).await;
     let uids = cluster_uids(&members, on_overload).await;

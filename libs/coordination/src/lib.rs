@@ -4,7 +4,6 @@
 //! Every primitive is a pure state machine. [`Driver`] runs it over any [`Register`].
 
 pub mod clusters;
-pub mod compat;
 pub mod counter;
 mod election;
 pub mod lock;
@@ -23,7 +22,6 @@ mod sim_register;
 mod sim_system;
 mod time;
 
-pub use compat::root::*;
 pub use counter::{Counter, CounterError, CounterReply, CounterState};
 pub use election::{Election, Leadership};
 pub use lock::{Held, Lock, LockError, LockState, Mode};

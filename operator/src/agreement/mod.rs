@@ -338,8 +338,8 @@ async fn usable_clients(
         unusable(
             cluster_quorum,
             &format!(
-                "does not exist: create it (docs/coordination/multi-cluster.md), {}",
-                quorate_coordination::compat::MIGRATE
+                "does not exist: {}",
+                quorate_coordination::clusters::HOW_TO_CREATE
             ),
         )
     })?;

@@ -54,9 +54,6 @@ pub(super) struct Batcher<R: Register<State = CounterState>, B> {
     limit: Duration,
     calls: mpsc::Receiver<Call>,
     writer: Option<Writer>,
-    /// Whether it may register as an anonymous writer. Earlier builds and CRDs drop those, so it
-    /// does not try that twice in a row.
-    may_be_anonymous: bool,
     /// Whether it is this writer's turn. All others wait for its next write then.
     has_turn: bool,
     /// The state after the last write, and its time.
@@ -96,7 +93,6 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
             limit,
             calls,
             writer: None,
-            may_be_anonymous: true,
             has_turn: false,
             known: None,
             remembered: REMEMBERED,
@@ -407,14 +403,7 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
     /// Registers this writer under a new id.
     async fn register(&mut self) -> Result<String, CounterError> {
         let id = self.session.random.short_id();
-        let register = if self.may_be_anonymous {
-            CounterState::join
-        } else {
-            CounterState::register
-        };
-        let registered = self
-            .operate(|state, info| register(state, &id, info))
-            .await?;
+        let registered = self.operate(|state, info| state.join(&id, info)).await?;
         let Completed {
             outcome: room,
             at,
@@ -430,8 +419,6 @@ impl<R: Register<State = CounterState>, B: Register<State = Bucket>> Batcher<R, 
         let now = self.session.clock.now();
         self.turn_timer
             .registered(now, now.saturating_sub(sent), conflicts);
-        let entry = at.state.status.writers.get(&id);
-        self.may_be_anonymous = entry.is_some_and(|entry| !entry.by.is_empty());
         let last = at.state.status.lamport;
         self.writer = Some(Writer {
             id: id.clone(),

@@ -40,7 +40,6 @@ use tokio::{
     time::Instant,
 };
 
-pub use crate::compat::counter::*;
 use crate::{
     KubeNamespace, KubeRegister, OperationError, Register, Session, Stamp,
     lock::{Invalid, object_name},

@@ -1,11 +1,10 @@
 //! The minimum hold time: a lock stays taken for a while after its grant, however its holder ends.
 //!
-//! Older clients drop fields that they do not know, so this uses only what they keep. The claim's
-//! id ends with the minimum hold time, and its first renewal sets [`LockState::acquired`] by the
-//! API server's clock. The write that removes the holder puts a **remainder** in its place: a
-//! [`Foreign`] holder whose identity names the end. All clients and client-go wait for it as for
-//! any holder that does not renew. Those that can read the end remove it by the API server's clock,
-//! so a new process need not observe it.
+//! The claim's id ends with the minimum hold time, and its first renewal sets
+//! [`LockState::acquired`] by the API server's clock. The write that removes the holder puts a
+//! **remainder** in its place: a [`Foreign`] holder whose identity names the end. Client-go waits
+//! for it as for any holder that does not renew. Quorate's clients read the end, and remove the
+//! remainder by the API server's clock, so a new process need not observe it.
 //!
 //! A wrong clock can only make the remainder too short or too long. Exclusion never depends on it.
 

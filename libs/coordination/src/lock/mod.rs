@@ -56,7 +56,6 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-pub use crate::compat::lock::*;
 use crate::{
     Completed, Driver, KubeNamespace, KubeRegister, OperationError, Register, RetryPolicy, Session,
     Step, Version, Versioned, register::congestion::Congestion,

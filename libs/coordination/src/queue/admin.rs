@@ -48,25 +48,12 @@ pub struct Length {
 }
 
 impl<S: Store> Queue<S> {
-    /// Returns the first messages, without claiming any, by a quorum read.
+    /// Returns the first messages, without claiming any, by a quorum read. A ready one that has a
+    /// delay comes with its end by the API server's clock, which may have passed.
     ///
     /// # Errors
     /// See [`QueueError`].
     pub async fn peek(
-        &self,
-        filter: MessageFilter,
-        limit: usize,
-    ) -> Result<Vec<Peeked>, QueueError> {
-        let peeked = self.peek_with_delays(filter, limit).await?;
-        Ok(peeked.into_iter().map(|(peeked, _)| peeked).collect())
-    }
-
-    /// Returns the first messages like [`Queue::peek`]. A ready one that has a delay comes with its
-    /// end by the API server's clock, which may have passed.
-    ///
-    /// # Errors
-    /// See [`QueueError`].
-    pub async fn peek_with_delays(
         &self,
         filter: MessageFilter,
         limit: usize,

@@ -11,8 +11,6 @@ use quorate_crds::{QueueDelay, QueueItemSpec, QueueItemState, QueueItemStatus};
 
 use crate::{Stamped, Stamps, Step};
 
-pub use crate::compat::item::*;
-
 /// The most characters of a message.
 const LONGEST_MESSAGE: usize = 1024;
 

@@ -60,7 +60,6 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-pub use crate::compat::queue::*;
 pub use admin::{Length, Peeked};
 pub use delay::{Delay, InvalidDelay, LONGEST_DELAY};
 pub use delivery::Delivery;

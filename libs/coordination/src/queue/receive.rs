@@ -15,7 +15,7 @@ use super::{
     name::check_id,
     store::{Store, VersionOf},
 };
-use crate::{Completed, OperationError, Register, Step, Version, Versioned, lock::holder_ttl};
+use crate::{Completed, Register, Step, Version, Versioned, lock::holder_ttl};
 
 /// The longest wait of one call.
 const LONGEST_WAIT: Duration = Duration::from_secs(24 * 3600);
@@ -283,16 +283,7 @@ impl<S: Store> Queue<S> {
         operation: impl FnMut(&Item) -> Step<Item, Option<Result<(), StaleReason>>>,
     ) -> Result<(), QueueError> {
         let known = self.cached_claim(id, receipt);
-        let done = self.run_on_item(id, known, operation);
-        let done = match done.await {
-            // The rules of an older CRD count every delivery.
-            Err(QueueError::Operation(OperationError::Refused { why, .. }))
-                if why.contains("changes only when a dead letter is redriven") =>
-            {
-                return self.release_after((id, receipt), None, Delay::NONE).await;
-            }
-            done => done?,
-        };
+        let done = self.run_on_item(id, known, operation).await?;
         let is_settled = done.at.state.status.receipt.as_deref() != Some(receipt);
         match done.outcome {
             Some(Err(now)) if !(done.had_unknown_write && is_settled) => {

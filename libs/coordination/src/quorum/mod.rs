@@ -35,7 +35,6 @@ use std::{fmt::Debug, sync::Arc, time::Duration};
 use futures::stream::BoxStream;
 use tokio::{sync::Mutex, time::sleep};
 
-pub use crate::compat::quorum::*;
 pub use acceptor::{Accepted, AcceptorState, AcceptorUids, Ballot, HigherPromise, Membership};
 pub use member::{AcceptorReply, Member};
 pub use object::InvalidAcceptor;

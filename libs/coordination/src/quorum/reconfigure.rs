@@ -402,3 +402,15 @@ impl<S: Value, L: Transport<S>> Register for ReconfigurableRegister<S, L> {
         self.options.name.clone()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::Chosen;
+
+    #[test]
+    fn a_stored_change_of_members_with_the_field_place_is_read() {
+        let text = r#"{"value":7,"next":{"place":{"epoch":2,"members":{"eu":"u"}},"after":{"round":1,"proposer":"p"}}}"#;
+        let next = serde_json::from_str::<Chosen<i64>>(text).unwrap().next;
+        assert_eq!(next.unwrap().membership.members["eu"], "u");
+    }
+}

@@ -29,7 +29,6 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-pub use crate::compat::redlock::*;
 use crate::{
     KubeNamespace, KubeRegister, Register, RegisterError, Session,
     lock::{Invalid, check_identity, check_ttl, lease_name},

@@ -1,7 +1,6 @@
 //! All integration tests of this crate, in one program: it is linked once.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs)]
 
-mod compat;
 mod counter;
 mod crowds;
 mod lock;

@@ -350,11 +350,11 @@ async fn released_messages_return_until_the_last_attempt() {
     assert!(queue.receive(None, seconds(100)).await.unwrap().is_none());
     let dead = queue.peek(MessageFilter::Dead, 10).await.unwrap();
     assert_eq!(
-        (dead.len(), dead[0].attempts, dead[0].id.as_str()),
+        (dead.len(), dead[0].0.attempts, dead[0].0.id.as_str()),
         (1, 3, "q.n")
     );
     assert_eq!(
-        dead[0].message.as_deref(),
+        dead[0].0.message.as_deref(),
         Some("delivered 3 times, which is the limit: no such order")
     );
     assert_eq!(queue.length().await.unwrap().dead, 1);

@@ -1,18 +1,16 @@
 //! Tests how a crowded counter stores its anonymous writers.
 
-use futures::stream::BoxStream;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::ObjectMeta;
 use proptest::prelude::*;
 use quorate_coordination::{
-    Clock, CounterError, CounterState, KubeState, Random, Register, RegisterError, Step, Versioned,
-    Virtual,
+    Clock, CounterState, KubeState, Random, Step, Virtual,
     counter::{Batch, FEW_WRITERS, KeyLookup, Operation, WriteInfo},
 };
 use quorate_crds::{CounterWriter, DistributedCounter, MAX_COUNTER_WRITERS};
 
-use super::{Sim, handle, machine::signed, state, value};
+use super::{machine::signed, state};
 
 fn stored(state: &CounterState) -> DistributedCounter {
     state.to_object(ObjectMeta::default())
@@ -80,72 +78,6 @@ fn invalid_anonymous_writers_are_reported() {
         object.status.as_mut().unwrap().anonymous_writers = text.to_owned();
         let error = CounterState::from_object(&object).unwrap_err().to_string();
         assert!(error.contains(reason), "{text}: {error}");
-    }
-}
-
-/// Returns what an earlier build or CRD keeps of a state.
-fn pruned(state: &CounterState) -> CounterState {
-    let mut object = stored(state);
-    object.status.as_mut().unwrap().anonymous_writers.clear();
-    CounterState::from_object(&object).unwrap()
-}
-
-/// What happens to a write.
-#[derive(Clone, Copy, PartialEq)]
-enum Skew {
-    /// An earlier CRD prunes it.
-    EarlierCrd,
-    /// An earlier build writes right before the first batch of an anonymous writer.
-    EarlierBuild,
-    /// That batch lands, its reply is lost, and then an earlier build writes.
-    LostReply,
-}
-
-struct Skewed(Sim, Skew);
-
-impl Register for Skewed {
-    type State = CounterState;
-    type Version = u64;
-
-    async fn read(&self) -> Result<Versioned<CounterState, u64>, RegisterError> {
-        self.0.read().await
-    }
-
-    async fn compare_and_swap(
-        &self,
-        base: &u64,
-        next: &CounterState,
-    ) -> Result<u64, RegisterError> {
-        let mut writers = next.status.writers.values();
-        let is_batch = writers.any(|one| one.by.is_empty() && one.sequence > 0);
-        let (kept, error) = match self.1 {
-            Skew::EarlierCrd => return self.0.compare_and_swap(base, &pruned(next)).await,
-            _ if !is_batch => return self.0.compare_and_swap(base, next).await,
-            Skew::EarlierBuild => (pruned(&self.0.now().state), RegisterError::Conflict),
-            Skew::LostReply => (pruned(next), RegisterError::Unknown("lost".to_owned())),
-        };
-        self.0.compare_and_swap(base, &kept).await?;
-        Err(error)
-    }
-
-    fn watch(&self, from: &u64) -> BoxStream<'static, Option<Versioned<CounterState, u64>>> {
-        self.0.watch(from)
-    }
-
-    fn name(&self) -> String {
-        self.0.name()
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_dropped_anonymous_writer_counts_once() {
-    for skew in [Skew::EarlierCrd, Skew::EarlierBuild, Skew::LostReply] {
-        let register = Sim::new(used_by(FEW_WRITERS));
-        let before = value(&register);
-        let added = handle(Skewed(register.clone(), skew), "new").add(1).await;
-        let is_unknown = matches!(added, Err(CounterError::Forgotten { .. }));
-        assert_eq!(is_unknown, skew == Skew::LostReply, "{added:?}");
-        assert_eq!(value(&register), before + 1);
     }
 }
 

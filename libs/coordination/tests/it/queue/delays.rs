@@ -35,10 +35,7 @@ async fn a_delayed_message_is_passed_and_keeps_its_place() {
     for payload in ["2", "3"] {
         queue.send(payload, None).await.unwrap();
     }
-    let peeked = queue
-        .peek_with_delays(MessageFilter::Live, 2)
-        .await
-        .unwrap();
+    let peeked = queue.peek(MessageFilter::Live, 2).await.unwrap();
     let ends: Vec<_> = peeked
         .iter()
         .map(|(_, end)| end.map(jiff::Timestamp::as_second))
