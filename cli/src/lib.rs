@@ -9,7 +9,7 @@
 mod account;
 pub mod cluster;
 pub mod commands;
-pub mod compat;
+mod compat;
 pub mod delivery;
 pub mod difference;
 pub mod dry_run;

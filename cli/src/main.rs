@@ -3,7 +3,12 @@
 use std::process::ExitCode;
 
 use clap::error::ErrorKind;
-use quorate_cli::{compat, exit::Exit, options::usage_exit, printer::note, resolver, run};
+use quorate_cli::{
+    exit::Exit,
+    options::{self, usage_exit},
+    printer::note,
+    resolver, run,
+};
 
 /// How the program is linked. Cargo links it again when this changes: hack/release/static.sh.
 const _: Option<&str> = option_env!("QUORATE_LINK");
@@ -20,7 +25,7 @@ fn main() -> ExitCode {
             "error: internal error at {location}; please report this bug"
         ));
     }));
-    let options = match compat::options(std::env::args_os()) {
+    let options = match options::parse(std::env::args_os()) {
         Ok(options) => options,
         Err(error) => {
             // A closed standard output must not change the exit code.

@@ -91,7 +91,7 @@ pub async fn gives(cluster: &Cluster, config: &DistributedConfig, head: &Head) -
     }) else {
         return Ok(false);
     };
-    // The status of an older operator may name no source.
+    // A status that an earlier release has stored may name no source.
     let mut named = references(config, &Sources::default()).into_iter();
     if !named.all(|source| status.observed_sources.contains_key(&source.to_string())) {
         return Ok(false);

@@ -65,7 +65,7 @@ impl Subject {
         Self::of(config).filter(|subject| subject.workload.is_some())
     }
 
-    /// An older operator writes no account, so its phase and its message stand for one.
+    /// For a config without an account, its phase and its message stand for one.
     pub fn from_conditions(config: &DistributedConfig, status: &StatusView) -> Self {
         let state = match status.outcome {
             ConfigOutcome::Ready => WorkloadState::Stable,

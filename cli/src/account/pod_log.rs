@@ -181,19 +181,13 @@ impl<'a> Failure<'a> {
         let Some(first) = lines.iter().rposition(begins) else {
             return String::new();
         };
-        // With an older companion, output may reach the log after the line that ends its command.
-        let end = lines[first].trim_end();
-        let own = lines[first + 1..]
-            .iter()
-            .filter(|line| !line.starts_with(end));
-        let is_other_command = |line: &str| {
+        let own = lines[first + 1..].iter();
+        let is_mark = |line: &str| {
             ["--- check of ", "--- reload of ", "--- gate"]
                 .iter()
                 .any(|mark| line.starts_with(mark))
         };
-        own.take_while(|line| !is_other_command(line))
-            .copied()
-            .collect()
+        own.take_while(|line| !is_mark(line)).copied().collect()
     }
 }
 
@@ -289,13 +283,9 @@ mod tests {
             "--- check of web, revision 2",
             "no port",
             "--- check of web, revision 2: Exited(1)",
-            "late",
             "--- check of web, revision 3",
             "fine again",
         ];
-        assert_eq!(
-            excerpt(COMPANION, &log.map(|line| (1, line))),
-            "no port\nlate\n"
-        );
+        assert_eq!(excerpt(COMPANION, &log.map(|line| (1, line))), "no port\n");
     }
 }

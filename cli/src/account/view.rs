@@ -62,7 +62,6 @@ pub struct StatusView {
     pub pods: Option<PodCounts>,
     /// The rollout in progress.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[serde(serialize_with = "crate::compat::keys::candidate")]
     pub candidate: Option<CandidateStatus>,
     /// What is happening to the config or its workload.
     #[serde(rename = "account", skip_serializing_if = "Option::is_none")]

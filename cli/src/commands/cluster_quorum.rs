@@ -28,7 +28,6 @@ struct RegisterView {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     lost: Vec<Lost>,
     /// Whether the members are those in the spec of the ClusterQuorum.
-    #[serde(flatten, serialize_with = "crate::compat::keys::matches_spec")]
     matches_spec: bool,
     /// The other ClusterQuorum that it was created for, if any.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -31,7 +31,7 @@ pub struct History {
     /// The kept revisions, newest first.
     pub revisions: Vec<RevisionEntry>,
     /// The revision that was rolled back last.
-    #[serde(flatten, serialize_with = "crate::compat::keys::rolled_back")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub rolled_back: Option<RolledBack>,
     /// A description of the rollout in progress.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -209,7 +209,7 @@ async fn peek(
     which: MessageFilter,
 ) -> Result {
     let peeked = queue
-        .peek_with_delays(which, options.limit)
+        .peek(which, options.limit)
         .await
         .map_err(|error| failure(&error))?;
     let items: Vec<ItemView> = peeked.into_iter().map(ItemView::from).collect();
@@ -274,7 +274,6 @@ struct LengthView {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct SentView {
-    #[serde(flatten, serialize_with = "crate::compat::keys::id")]
     id: String,
     duplicate: bool,
     sequence: i64,
@@ -313,7 +312,6 @@ impl From<&Payload> for PayloadFields {
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ReceivedView {
-    #[serde(flatten, serialize_with = "crate::compat::keys::id")]
     id: String,
     receipt: String,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -380,7 +378,6 @@ fn received_text(style: Style, received: &ReceivedView, payload: &Payload) -> St
 #[derive(Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ItemView {
-    #[serde(flatten, serialize_with = "crate::compat::keys::id")]
     id: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<String>,
@@ -401,7 +398,6 @@ struct ItemView {
 /// The document for scripts.
 #[derive(Serialize)]
 struct List<'a> {
-    #[serde(flatten, serialize_with = "crate::compat::keys::messages")]
     messages: &'a [ItemView],
 }
 

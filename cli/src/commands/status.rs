@@ -39,7 +39,7 @@ pub struct PodStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
     /// The revision whose files the pod reads.
-    #[serde(flatten, serialize_with = "crate::compat::keys::running_revision")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub running_revision: Option<i64>,
     /// The state of `revision` in the pod.
     pub state: ReplicaState,
@@ -63,7 +63,7 @@ pub struct StatusDetail {
     /// All conditions of the config.
     pub conditions: Vec<k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition>,
     /// The revision that was rolled back last.
-    #[serde(flatten, serialize_with = "crate::compat::keys::rolled_back")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub rolled_back: Option<RolledBack>,
     /// Its difference from the published content, and the log of a pod that failed with it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -545,7 +545,7 @@ mod tests {
     }
 
     #[test]
-    fn the_conditions_of_an_older_operator_stand_for_the_account() {
+    fn the_conditions_stand_for_a_missing_account() {
         let mut config = config_with(&|c| c.status.as_mut().unwrap().candidate = Some(candidate()));
         let text = screen(&config);
         for part in [
@@ -621,7 +621,6 @@ mod tests {
                 "pods",
                 "ready",
                 "reason",
-                "refused",
                 "replicas",
                 "revision",
                 "rolledBack",

@@ -1,15 +1,11 @@
-//! What the oldest release offered under other names: commands, keys of the output, fields of
-//! manifests, and the kind `ClusterSet`.
+//! What users have stored under the names of the oldest release: fields of manifests, and the kind
+//! `ClusterSet`.
 
-mod arguments;
 pub mod cluster_sets;
-pub(crate) mod keys;
 
 use quorate_crds::compat::successor;
 
 use crate::manifest::objects::{Finding, Object};
-
-pub use arguments::options;
 
 /// Returns a warning for each deprecated field of a config.
 pub(crate) fn deprecated_fields(config: &Object) -> Vec<Finding> {

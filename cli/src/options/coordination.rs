@@ -38,10 +38,10 @@ pub enum LockCommand {
     Release(LockReleaseArgs),
     /// Delete the Leases of locks that are free and have not been used for a while.
     ///
-    /// The operator does this by itself for Leases that a current client has created. This command
-    /// also finds those of older clients. It leaves the Leases of RedLocks, those within a minimum
-    /// hold time, and those that are known to have been made beforehand. Fencing tokens go on
-    /// rising.
+    /// The operator does this by itself for Leases with the annotation quorate.io/delete-when-idle.
+    /// This command also finds those without it. It leaves the Leases of RedLocks, those within a
+    /// minimum hold time, and those that are known to have been made beforehand. Fencing tokens go
+    /// on rising.
     Prune(LockPruneArgs),
 }
 

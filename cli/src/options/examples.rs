@@ -66,11 +66,11 @@ pub fn added(program: Command) -> Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::compat;
+    use crate::options;
 
     #[test]
     fn each_example_is_in_the_help_and_is_valid() {
-        let parse = |line: &str| compat::options(line.split(' ').map(Into::into));
+        let parse = |line: &str| options::parse(line.split(' ').map(Into::into));
         for (name, _, arguments) in EXAMPLES {
             let line = format!("quorate {name} {arguments}");
             parse(&line).unwrap_or_else(|error| panic!("{line}: {error}"));

@@ -22,7 +22,7 @@ const GROUPS: [(&str, &str); 7] = [
     ),
     (
         "Commands for locks, counters and queues",
-        "lock counter queue clusterquorum members",
+        "lock counter queue clusterquorum",
     ),
     (
         "Commands to check and recover an installation",
@@ -46,11 +46,8 @@ pub fn grouped(program: Command) -> Command {
                 .get_about()
                 .map(ToString::to_string)
                 .unwrap_or_default();
-            let aliases = command
-                .get_visible_aliases()
-                .map(|alias| format!(" [alias: {alias}]"));
-            let (word, aliases) = (command.get_name(), aliases.collect::<String>());
-            list += &format!("  {name}{word:13}{name:#}  {about}{aliases}\n");
+            let word = command.get_name();
+            list += &format!("  {name}{word:13}{name:#}  {about}\n");
         }
         list.push('\n');
     }
@@ -61,12 +58,12 @@ pub fn grouped(program: Command) -> Command {
 
 #[cfg(test)]
 mod tests {
-    use crate::compat;
+    use crate::options;
 
     #[test]
     fn help_lists_each_command_once_with_protection_first() {
         let arguments = ["kubectl-quorate", "--help"].map(Into::into);
-        let help = compat::options(arguments).unwrap_err().to_string();
+        let help = options::parse(arguments).unwrap_err().to_string();
         let (commands, _) = help.split_once("\nOptions:").unwrap();
         let lines = commands.lines().filter(|line| line.starts_with("  "));
         let mut listed: Vec<_> = lines
@@ -78,10 +75,7 @@ mod tests {
         let visible = program
             .get_subcommands()
             .filter(|command| !command.is_hide_set());
-        let mut all: Vec<_> = visible
-            .map(clap::Command::get_name)
-            .chain(["members"])
-            .collect();
+        let mut all: Vec<_> = visible.map(clap::Command::get_name).collect();
         listed.sort_unstable();
         all.sort_unstable();
         assert_eq!(listed, all);

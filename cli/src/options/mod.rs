@@ -5,9 +5,9 @@
 mod cluster_quorum;
 mod coordination;
 mod dev;
-pub(crate) mod examples;
+mod examples;
 mod global;
-pub(crate) mod groups;
+mod groups;
 mod migration;
 mod questions;
 mod queue;
@@ -15,7 +15,7 @@ mod recovery;
 
 use std::{ffi::OsString, path::PathBuf};
 
-use clap::{Args, CommandFactory, Parser, Subcommand, ValueEnum};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 use quorate_crds::Span;
 use quorate_resolve::SourceKind;
@@ -190,6 +190,16 @@ pub enum Command {
         /// Process group that gets the terminal.
         group: i32,
     },
+}
+
+/// Parses a command line. The help groups the commands by task, and has examples.
+///
+/// # Errors
+/// Fails for wrong usage, and for `--help` and `--version`.
+pub fn parse(arguments: impl IntoIterator<Item = OsString>) -> Result<Options, clap::Error> {
+    let mut command = groups::grouped(examples::added(Options::command()));
+    let matches = command.try_get_matches_from_mut(arguments)?;
+    Options::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
 
 /// The exit code for wrong usage. That of `lock run` differs, so that callers can distinguish it

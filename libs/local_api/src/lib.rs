@@ -6,7 +6,6 @@
 
 pub mod backend;
 mod clock;
-mod compat;
 mod configs;
 mod counters;
 mod event_stream;

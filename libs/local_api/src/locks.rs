@@ -58,7 +58,6 @@ const OWN: Names = Names {
         "holdLease",
     ],
 };
-// A parameter in the query would let an older sidecar grant the lock of its own cluster.
 const OF_QUORUM: Names = Names {
     lock: "/v1/clusterquorums/{quorum}/locks/{name}",
     lease: "/v1/clusterquorums/{quorum}/locks/{name}/{lease}",

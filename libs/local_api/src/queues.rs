@@ -75,8 +75,6 @@ pub struct Send {
 #[derive(Serialize, JsonSchema)]
 pub struct SentMessage {
     /// The message's id, which is the name of its QueueItem.
-    #[serde(flatten, serialize_with = "crate::compat::message_id")]
-    #[schemars(with = "crate::compat::MessageId<'static>")]
     id: String,
     /// The position in the queue.
     sequence: i64,
@@ -139,8 +137,6 @@ pub struct Message {
 #[serde(rename_all = "camelCase")]
 pub struct Content {
     /// The message's id, which is the name of its QueueItem.
-    #[serde(flatten, serialize_with = "crate::compat::message_id")]
-    #[schemars(with = "crate::compat::MessageId<'static>")]
     id: String,
     /// The name that the message was sent with.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -418,9 +414,7 @@ async fn peek<B: Backend>(
     } else {
         MessageFilter::Live
     };
-    let peeked = queue(&api, &name)?
-        .peek_with_delays(which, request.limit)
-        .await?;
+    let peeked = queue(&api, &name)?.peek(which, request.limit).await?;
     let mut bytes = 0;
     let messages = peeked
         .into_iter()

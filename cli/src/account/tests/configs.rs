@@ -86,7 +86,6 @@ fn each_state_has_the_text_in_its_file() {
     );
 }
 
-/// Released plugins derive their exit codes in the same way, but know nothing of a pin's effect.
 #[test]
 fn an_account_changes_no_exit_code_but_that_behind_a_pin() {
     let exits = |config: &DistributedConfig| {
