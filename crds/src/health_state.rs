@@ -1,7 +1,7 @@
 //! What a head records of the health of its pods, so that it outlasts the operator and the pods.
 //!
-//! It has an annotation of its own, which older operators and sidecars ignore. So each part that
-//! tells a sidecar what to do names the revision or the step for which it holds.
+//! It has an annotation of its own, beside that of the rollout state. So each part
+//! that tells a sidecar what to do names the revision or the step for which it holds.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -52,7 +52,6 @@ pub use account::*;
 pub use agreement::*;
 pub use cause::{Cause, ObjectVersion};
 pub use cluster_quorum::*;
-pub use compat::renamed::root::*;
 pub use config::*;
 pub use counter::*;
 pub use field_path::field_path;

@@ -1,7 +1,5 @@
 //! Names, labels and annotations that operator, sidecar and kubectl plugin share.
 
-pub use crate::compat::renamed::names::*;
-
 /// Type of a head's Secret: the files that pods read now.
 pub const HEAD_TYPE: &str = "quorate.io/head";
 /// Type of a log entry's Secret: one published revision, immutable.

@@ -18,7 +18,7 @@ pub mod agreement;
 pub mod api;
 pub mod apply;
 pub mod clusters;
-pub mod compat;
+mod compat;
 pub mod controller;
 pub mod egress;
 pub mod gates;

@@ -3,8 +3,9 @@
 use std::{fs::File, io::Write};
 
 use anyhow::Context;
+use clap::Parser;
 use quorate_coordination::TERMINATION_LOG;
-use quorate_operator::{Settings, compat, options::Options, protection};
+use quorate_operator::{Settings, options::Options, protection};
 use quorate_telemetry::start_log;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -26,7 +27,7 @@ fn run() -> anyhow::Result<()> {
     // token and cached Secrets through /proc.
     #[cfg(target_os = "linux")]
     rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
-    let options: Options = compat::options();
+    let options = Options::parse();
     start_log(options.log_format);
     // One thread serves all I/O, since switching threads costs more than the work between two
     // calls. Each worker has a blocking thread that waits for it, beside those of the webhook.

@@ -2,7 +2,6 @@
 //! the current ones. Nothing is written with them.
 
 pub(crate) mod causes;
-pub(crate) mod renamed;
 pub(crate) mod schemas;
 
 use std::{borrow::Cow, collections::BTreeMap};

@@ -1,4 +1,4 @@
-//! What kstatus sees of a new object: docs/config/gitops.md has a row for each kind.
+//! What kstatus sees of a new object: docs/config/gitops.md has a row for each current kind.
 
 use serde_json::json;
 

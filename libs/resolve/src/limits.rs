@@ -39,16 +39,3 @@ pub const TEMPLATE_FUEL: u64 = 1_000_000;
 pub const TEMPLATE_DEPTH: usize = 64;
 /// Tokens of a template tag, and branches of a template's ifs: each may add a level of recursion.
 pub const MAX_TEMPLATE_CHAIN: usize = 1500;
-
-/// Has no effect.
-#[deprecated = "quorate_resolver::Limits bounds schemas and rules"]
-pub const MAX_RULE_COST: u64 = 5_000_000;
-/// Has no effect.
-#[deprecated = "quorate_resolver::Limits bounds schemas and rules"]
-pub const MAX_SCHEMA_VISITS: u64 = 20;
-/// Has no effect.
-#[deprecated = "quorate_resolver::Limits bounds schemas and rules"]
-pub const MIN_SCHEMA_STEPS: u64 = 500_000;
-/// Has no effect.
-#[deprecated = "quorate_resolver::Limits bounds schemas and rules"]
-pub const MAX_SCHEMA_CHAIN: usize = 32;

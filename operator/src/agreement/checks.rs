@@ -6,7 +6,7 @@ use quorate_crds::{Agreed, DistributedConfigSpec, head::hex};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-/// Older operators keep all entries of [`Agreed::layers`], and no member can have this name.
+/// The entry of [`Agreed::layers`] that has the checks. No member can have this name.
 const KEY: &str = "/checks";
 
 /// Digests of the parts of `spec.validation`.

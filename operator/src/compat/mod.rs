@@ -1,8 +1,4 @@
-//! What earlier releases offered or stored in another form: flags, rollouts and proofs.
+//! What earlier releases stored in another form: rollouts and proofs.
 
-mod flags;
-pub(crate) mod proofs;
-
-pub(crate) mod rollouts;
-
-pub use flags::{options, parse};
+pub mod proofs;
+pub mod rollouts;

@@ -2,7 +2,6 @@
 //!
 //! Calls the API server.
 
-mod compat;
 pub mod configs;
 mod endpoints;
 mod guards;

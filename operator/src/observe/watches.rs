@@ -328,7 +328,6 @@ fn subject(raw: &Raw<ConfigReplica>) -> Option<(Key, String)> {
 #[must_use]
 pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
     let spec = object.spec.clone();
-    let refused_by = super::compat::refuser(&spec);
     let namespace = object.namespace().unwrap_or_default();
     let key = Key::of_report(namespace, spec.config, &spec.features);
     let replica = ReplicaReport {
@@ -351,7 +350,7 @@ pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
                 .features
                 .iter()
                 .any(|name| name == ConfigReplica::HOOK_WORKED),
-            refused_by,
+            refused_by: spec.refused_by,
             has_subscriber: object.spec.has_subscriber(),
         },
         created_at: object

@@ -142,7 +142,6 @@ impl Default for Metrics {
             "1 if this replica is a standby that has read ahead for a quick fail-over",
             m.standby_warm.clone(),
         );
-        super::compat::register(registry, m);
         m.errors.register(registry);
         // Prometheus' `increase` ignores the first value of a series, so each starts at 0.
         for outcome in OUTCOMES {

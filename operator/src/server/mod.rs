@@ -2,7 +2,6 @@
 //!
 //! Does not call the API server.
 
-mod compat;
 pub mod gauges;
 pub mod health;
 pub mod metrics;

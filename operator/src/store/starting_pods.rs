@@ -121,12 +121,6 @@ impl StartingPods {
         before.map(|entry| (entry.pod, entry.admissions.into_keys().collect()))
     }
 
-    /// Whether a pod asks for this config.
-    #[must_use]
-    pub fn ask_for(&self, config: &Key) -> bool {
-        self.oldest_of(config).is_some()
-    }
-
     /// The name of the oldest pod that asks for this config.
     #[must_use]
     pub fn oldest_of(&self, config: &Key) -> Option<String> {

@@ -46,11 +46,9 @@ struct Holder {
     turns: Semaphore,
 }
 
-/// The charts of earlier releases call `/protect-config`.
 pub fn routes(operator: Arc<Operator>, client: Client) -> Router {
     Router::new()
         .route("/await-status", post(answer))
-        .route("/protect-config", post(answer))
         .with_state(Arc::new(Holder {
             operator,
             client,

@@ -37,22 +37,16 @@ fn events(shop: &Shop, reason: &str) -> usize {
 #[tokio::test(start_paused = true)]
 async fn a_refused_reload_rolls_a_vote_back() {
     for (by, allowed, published) in [
-        ("a reload hook", 0, "r3 x: 1"),
-        ("a reload hook", 1, "r2 x: 2"),
-        ("the pre-publish check", 0, "r2 x: 2"),
+        ("ReloadHook", 0, "r3 x: 1"),
+        ("ReloadHook", 1, "r2 x: 2"),
+        ("Check", 0, "r2 x: 2"),
     ] {
         let (shop, _operator) =
             running(json!({"strategy": "Quorum", "maxRejected": allowed})).await;
         shop.set(2).await;
         shop.report("a", 1, "Staged").await;
         assert_eq!(shop.published(), "r2 x: 2");
-        report(
-            &shop,
-            1,
-            "Rejected",
-            ("message", json!(format!("rejected by {by}: no"))),
-        )
-        .await;
+        report(&shop, 1, "Rejected", ("refusedBy", json!(by))).await;
         assert_eq!(shop.published(), published, "{by}");
     }
 }
@@ -124,19 +118,13 @@ async fn a_rollout_can_finish_before_newer_content() {
 
 #[tokio::test(start_paused = true)]
 async fn pods_outside_the_selector_get_no_candidate() {
-    let (time, one) = (json!("2026-01-01T00:00:00.000000Z"), json!([{"pods": 1}]));
-    for (applied_at, steps, is_listed) in [
-        (time, one.clone(), true),
-        (Value::Null, json!([{"pods": 1}, {"pause": {}}]), true),
-        (Value::Null, one, false),
-    ] {
+    for steps in [json!([{"pods": 1}]), json!([{"pods": 1}, {"pause": {}}])] {
         let (shop, _operator) = running(json!({"strategy": "Canary", "steps": steps})).await;
-        report(&shop, 1, "Applied", ("appliedAt", applied_at)).await;
         shop.set(2).await;
         let active = shop.head().rollout_state.rollout.unwrap();
         assert!(active.selects("a", Timestamp::MIN));
         let has_stranger = (0..1000).any(|uid| active.selects(&uid.to_string(), Timestamp::MIN));
-        assert_eq!(has_stranger, !is_listed);
+        assert!(!has_stranger);
     }
 }
 

@@ -10,7 +10,6 @@ mod costs;
 mod critical_path;
 mod failing_runs;
 mod files_from;
-mod flags;
 mod idle_leases;
 mod newer_versions;
 mod outputs;

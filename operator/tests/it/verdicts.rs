@@ -69,7 +69,7 @@ async fn a_new_leader_goes_on_counting_the_failures_of_a_gate() {
 
 #[tokio::test(start_paused = true)]
 async fn the_successors_of_a_bare_canary_pod_check_its_change_again() {
-    for (by, is_tried) in [("the pre-publish check", true), ("a reload hook", false)] {
+    for (by, is_tried) in [("Check", true), ("ReloadHook", false)] {
         let shop = Shop::new();
         let map = json!({"metadata": {"name": "m", "namespace": "shop"}, "data": {"k": "v"}});
         shop.api.put("/api/v1/namespaces/shop/configmaps", map);
@@ -83,7 +83,7 @@ async fn the_successors_of_a_bare_canary_pod_check_its_change_again() {
         shop.set(2).await;
         shop.put_report("a", 1, "Rejected");
         shop.api.edit(&format!("{REPLICAS}/web.a"), |report| {
-            report["spec"]["message"] = json!(format!("rejected by {by}: no such file"));
+            report["spec"]["refusedBy"] = json!(by);
         });
         pass(6).await;
         shop.shows("Ready", "RolledBack");

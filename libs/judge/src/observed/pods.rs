@@ -55,7 +55,7 @@ pub struct ReplicaReport {
 /// What a report says of the last switch of files, and of its reload hooks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reload {
-    /// When the files were switched, by the node's clock. Older sidecars do not say.
+    /// When the files were switched, by the node's clock.
     pub applied_at: Option<Timestamp>,
     /// When the reported state began, by the node's clock.
     pub since: Option<Timestamp>,

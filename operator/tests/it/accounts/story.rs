@@ -102,6 +102,7 @@ impl Story {
                 if state == "Rejected" {
                     report["spec"]["message"] =
                         json!("rejected by the pre-publish check: exit code 1");
+                    report["spec"]["refusedBy"] = json!("Check");
                 }
             });
     }

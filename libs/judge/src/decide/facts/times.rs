@@ -54,9 +54,6 @@ impl Times {
     pub const WAIT_MARGIN: i64 = 30;
     /// How long before the end of that wait the operator extends it, if it has yet to decide.
     pub const WAIT_RENEWAL: i64 = 20;
-    /// How far a slow readiness probe may extend the default bake time of a protected workload. It
-    /// leaves three of Helm's five minutes for the rollout.
-    pub const LONGEST_DEFAULT_BAKE: i64 = bake::LONGEST_DEFAULT;
     /// How long the errors of a pod that has just started do not count.
     pub const WARM_UP: u64 = 20;
     /// How long a step waits for a canary pod that does not report.

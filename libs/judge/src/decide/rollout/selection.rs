@@ -45,13 +45,7 @@ pub(super) fn nobody(rollout: &Rollout, inputs: &RolloutInputs) -> RolloutMode {
             .pods
             .iter()
             .any(|pod| pod.health.role != Role::Ordinary);
-    // An older sidecar may not understand a list of pods. Every sidecar that reports `applied_at`
-    // does, so a list is optional only if all pods with files report that field.
-    let mut with_files = inputs
-        .following()
-        .filter(|(_, report)| report.running_revision.is_some());
-    let allows_list = (1..=LISTED_BY_DEFAULT).contains(&inputs.following().count())
-        && with_files.all(|(_, report)| report.reload.applied_at.is_some());
+    let allows_list = (1..=LISTED_BY_DEFAULT).contains(&inputs.following().count());
     if needs_list || allows_list {
         RolloutMode::CanaryPods {
             step: 0,

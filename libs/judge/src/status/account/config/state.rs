@@ -211,8 +211,8 @@ impl Pods<'_> {
     /// How far the published files have come, by sidecars, outputs and restarts.
     fn delivery(&self) -> Reading {
         let facts = self.facts;
-        // Released versions of the plugin wait forever on `RollingOut`, and on `Waiting` while no
-        // pod is ready. So neither is reported in those cases.
+        // The plugin takes `RollingOut`, and `Waiting` while no pod is ready, for the start of a
+        // protected workload's pods, and waits for it. So a config reports neither.
         let on_its_way = if self.has_no_ready_pod() {
             State::Trying
         } else {
