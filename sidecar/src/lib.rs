@@ -4,7 +4,6 @@
 pub mod api;
 pub mod commands;
 pub mod companion;
-mod compat;
 pub mod files;
 pub mod head;
 pub mod health;

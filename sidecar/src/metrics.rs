@@ -69,7 +69,6 @@ impl Default for Metrics {
             "Revisions whose files were switched to",
             Counter::clone(&applied),
         );
-        crate::compat::register(registry, &applied);
         registry.register(
             "watch_reconnects",
             "Watches started after the first",

@@ -4,7 +4,10 @@
 
 use std::{collections::BTreeMap, env, net::SocketAddr, path::PathBuf, time::Duration};
 
-use clap::{CommandFactory, FromArgMatches, builder::Resettable, error::ErrorKind};
+use clap::{
+    ArgMatches, CommandFactory, FromArgMatches, builder::Resettable, error::ErrorKind,
+    parser::ValueSource,
+};
 use quorate_crds::Span;
 use quorate_http_server::MAX_CONNECTIONS;
 use quorate_telemetry::LogFormat;
@@ -231,23 +234,32 @@ impl Options {
     /// since pod templates leave variables out that way. Exits on invalid options and for --help.
     #[must_use]
     pub fn of_process() -> Self {
-        let command = crate::compat::with_flags(Self::command());
-        let command = command.mut_args(|arg| match arg.get_env().and_then(env::var_os) {
+        let command = Self::command().mut_args(|arg| match arg.get_env().and_then(env::var_os) {
             Some(value) if value.is_empty() => arg.env(Resettable::Reset),
             _ => arg,
         });
-        let matches = command.get_matches();
         let options = Self {
             salt: quorate_client::random_seed(),
-            ..Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+            ..Self::of_matches(&command.get_matches()).unwrap_or_else(|error| error.exit())
         };
-        let options = crate::compat::with_values(options, &matches);
         if let Some(problem) = options.hook_problem() {
             Self::command()
                 .error(ErrorKind::ValueValidation, problem)
                 .exit();
         }
         options
+    }
+
+    /// Reads parsed arguments, and notes whether they set the hooks' time limit.
+    ///
+    /// # Errors
+    /// Fails if they are not those of [`Self::command`].
+    pub fn of_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        Ok(Self {
+            has_hook_timeout: matches.value_source("hook_timeout")
+                != Some(ValueSource::DefaultValue),
+            ..Self::from_arg_matches(matches)?
+        })
     }
 
     /// Whether the sidecar serves the local API.
@@ -375,6 +387,20 @@ mod tests {
     use clap::Parser;
 
     use super::*;
+
+    #[test]
+    fn a_hook_timeout_limits_checks_and_reloads() {
+        let read = |flag: &str| {
+            let line = format!("sidecar --config=web --namespace=shop --directory=/files {flag}");
+            let matches = Options::command().try_get_matches_from(line.split_whitespace());
+            let options = Options::of_matches(&matches.ok()?).ok()?;
+            Some([options.check_timeout(), options.reload_timeout()].map(|limit| limit.as_secs()))
+        };
+        assert_eq!(read("--hook-timeout=20s"), Some([20, 20]));
+        assert_eq!(read(""), Some([10, 120]));
+        assert_eq!(read("--hook-timeout=5m"), Some([45, 300]));
+        assert_eq!(read("--hook-timeout=61m"), None);
+    }
 
     #[test]
     fn only_the_local_api_makes_configs_optional() {

@@ -11,8 +11,6 @@
 //! The store switches first. After a crash, the next start brings the copies up to date from it,
 //! and removes leftovers.
 
-mod released;
-
 use std::{
     collections::BTreeSet,
     ffi::OsStr,
@@ -139,7 +137,7 @@ impl<D: Disk> AtomicWriter<D> {
         }
     }
 
-    /// Like [`Self::new`], for a directory that the pod or another version may have set up.
+    /// Like [`Self::new`], for a directory that the pod may have set up.
     pub fn open(disk: D, directory: PathBuf) -> Self {
         let mut writer = Self::new(disk, directory);
         let directory = writer.directory.display();
@@ -149,9 +147,6 @@ impl<D: Disk> AtomicWriter<D> {
                  enters all folders finds them: mount the volume at --directory instead"
             );
             writer.store = writer.directory.join(STORE);
-        }
-        if let Err(error) = writer.move_released_files() {
-            tracing::warn!("the state of the previous sidecar is not taken over: {error}");
         }
         writer
     }
@@ -198,7 +193,6 @@ impl<D: Disk> AtomicWriter<D> {
     /// # Errors
     /// [`WriteError`] when the set cannot be shown: readers may lack its files then.
     pub fn recover(&self, kept: &[PathBuf]) -> Result<Option<FileSet>, WriteError> {
-        self.copy_released_set(kept)?;
         let Some(set) = self.verified() else {
             return Ok(None);
         };

@@ -365,7 +365,7 @@ fn rejection<D: Disk + Send + Sync + 'static>(
         None => Refuser::Check,
     };
     let report = ReplicaReport::refusal(content.clone(), judge, reason);
-    // Only the words differ, because an older operator would not count another `Refuser`.
+    // A subscriber counts as a reload hook, so only the words differ.
     if judge == Refuser::ReloadHook && files.is_refused_by_subscriber(content) {
         return report.with_message(&format!("rejected through the local API: {reason}"));
     }

@@ -329,8 +329,6 @@ impl Reporter {
         {
             spec.applied_at.clone_from(&old.spec.applied_at);
         }
-        let reloads = (spec.reloading_revision, spec.reload_error.clone());
-        let features = spec.features.clone();
         let (verb, params) = ("writing", PostParams::default());
         let written = match &self.stored {
             StoredReplica::Present(old) => {
@@ -354,10 +352,7 @@ impl Reporter {
             }
         };
         match written {
-            Ok(mut replica) => {
-                // An older CRD drops these fields, and writing them again would not help.
-                (replica.spec.reloading_revision, replica.spec.reload_error) = reloads;
-                replica.spec.features = features;
+            Ok(replica) => {
                 self.set_stored(replica);
                 Ok(true)
             }

@@ -24,7 +24,6 @@ use rustix::{
     fs::Mode,
     process::{Signal, getpid, kill_process, umask},
 };
-use serde_json::json;
 
 use crate::support::files::overwrite;
 
@@ -513,61 +512,6 @@ fn foreign_files_are_never_overwritten() {
         Err(WriteError::Foreign(_))
     ));
     assert_eq!(fs::read_to_string(directory.join("added")).unwrap(), "mine");
-}
-
-/// Lays a directory out as the releases did that had no store: revision 2 is on trial, revision 1
-/// is the one to return to, and revision 3 is a candidate.
-fn released_directory(home: &Path) -> PathBuf {
-    let directory = home.join("web");
-    for (revision, files) in [(1, old()), (2, new()), (3, files(&[("a.yaml", "later")]))] {
-        let (head, folder) = (
-            head(revision, &files),
-            directory.join(format!("..r{revision}.0f3a9c21")),
-        );
-        for (path, text) in files {
-            fs::create_dir_all(folder.join(&path).parent().unwrap()).unwrap();
-            fs::write(folder.join(&path), text).unwrap();
-            fs::set_permissions(folder.join(path), fs::Permissions::from_mode(0o440)).unwrap();
-        }
-        let manifest =
-            json!({"revision": revision, "hash": head.hash, "files": head.bundle.manifest().files});
-        fs::write(folder.join("..manifest.json"), manifest.to_string()).unwrap();
-    }
-    symlink("..r2.0f3a9c21", directory.join("..data")).unwrap();
-    for name in ["a.yaml", "b", "added"] {
-        symlink(Path::new("..data").join(name), directory.join(name)).unwrap();
-    }
-    fs::write(directory.join("..subscribed"), "true").unwrap();
-    directory
-}
-
-#[test]
-fn the_released_layout_is_taken_over_at_any_step() {
-    for steps in 0.. {
-        let home = tempfile::tempdir().unwrap();
-        let (directory, kept) = (released_directory(home.path()), ["..r1.0f3a9c21".into()]);
-        let file = File::open(directory.join("a.yaml")).unwrap();
-        let full = Faulty {
-            steps: Cell::new(steps),
-            kills: false,
-        };
-        let is_done = AtomicWriter::open(full, directory.clone())
-            .recover(&kept)
-            .is_ok();
-        assert_eq!(read(&directory), new());
-
-        let writer = AtomicWriter::open(RealDisk, directory.clone());
-        assert_eq!(writer.recover(&kept).unwrap().unwrap().revision, 2);
-        assert_eq!(writer.load("..subscribed"), Some(true));
-        // The application's file is the same, and nothing else is beside it.
-        assert_eq!(file.metadata().unwrap().nlink(), 1);
-        assert_eq!(fs::read_dir(&directory).unwrap().count(), 5);
-        assert!(!directory.join("..data/..manifest.json").exists());
-        assert_eq!(read(&store_of(&directory).join(&kept[0])), old());
-        if is_done {
-            return assert!(steps > 10);
-        }
-    }
 }
 
 #[test]

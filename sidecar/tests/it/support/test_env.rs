@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use clap::Parser;
+use clap::CommandFactory;
 use http::Method;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
@@ -185,12 +185,8 @@ pub fn options(directory: &Path, arguments: &[&str]) -> Options {
         "--namespace=shop",
         &directory,
     ];
-    Options {
-        has_hook_timeout: arguments
-            .iter()
-            .any(|one| one.starts_with("--hook-timeout")),
-        ..Options::parse_from([&fixed[..], arguments].concat())
-    }
+    let matches = Options::command().get_matches_from([&fixed[..], arguments].concat());
+    Options::of_matches(&matches).unwrap()
 }
 
 /// A running sidecar and its directory, which outlives it.
