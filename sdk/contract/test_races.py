@@ -112,13 +112,6 @@ class Races(Case):
             self.assertEqual(requests[1][2], {"visibility": 1})
             self.assertEqual(program.said("message"), [])
 
-    def test_an_older_sidecar_gets_the_release_it_knows(self) -> None:
-        message = {"id": "m", "receipt": "r", "token": 1, "validFor": 0, "attempts": 1}
-        answers = [{"messages": [message]}, problem(410, "gone"), problem(400, "invalid")]
-        for program, requests in self.play(answers, "consume", "a"):
-            sent = until(lambda requests=requests: requests[3:], program)
-            self.assertEqual(sent[0], ("/v1/queues/a/r/release", None, {}))
-
     def test_a_queue_that_has_worked_is_waited_for(self) -> None:
         message = {"id": "m", "receipt": "r", "token": 1, "validFor": 600, "attempts": 1}
         outage = [problem(404, "unknown"), problem(502, "rejected")]

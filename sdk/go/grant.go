@@ -23,8 +23,6 @@ type grant struct {
 	what              string
 	ttl, longestPause time.Duration
 	renewal, release  request
-	// The release for an older sidecar, if that differs.
-	oldRelease *request
 	// How long a failed release is repeated in the background, if above zero.
 	repetition time.Duration
 	// How long work may take, if above zero.
@@ -139,11 +137,7 @@ func (g *grant) giveBack() {
 func (g *grant) sendRelease() error {
 	ctx, cancel := context.WithTimeout(context.Background(), releaseLimit)
 	defer cancel()
-	err := g.client.call(ctx, g.release, nil)
-	if isKind(err, "invalid") && g.oldRelease != nil {
-		err = g.client.call(ctx, *g.oldRelease, nil)
-	}
-	return err
+	return g.client.call(ctx, g.release, nil)
 }
 
 // leaveToExpire logs a failed release, unless it shows that the grant has ended already.

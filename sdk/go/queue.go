@@ -166,7 +166,6 @@ func (q Queue) post(path ...string) request {
 
 func (q Queue) process(ctx context.Context, d delivery, asked time.Time, handle Handler) error {
 	ttl := max(seconds(math.Ceil(d.ValidFor)), time.Second)
-	counted := q.post(d.Receipt, "release")
 	held := &grant{
 		client:       q.client,
 		what:         "message " + d.ID,
@@ -174,16 +173,11 @@ func (q Queue) process(ctx context.Context, d delivery, asked time.Time, handle 
 		longestPause: ttl,
 		renewal:      q.post(d.Receipt, "extend"),
 		release:      q.post(d.Receipt, "release"),
-		oldRelease:   &counted,
 		limit:        q.limit,
 	}
 	held.release.body["keepAttempt"] = true
 	// Renewals name their timeout, so that a change of the queue cannot cut a promise short.
 	held.renewal.body["visibility"] = ttl.Seconds()
-	if d.Backoff > 0 {
-		// Unfinished work has not failed, so the queue's back-off does not apply.
-		counted.body["delay"] = 0
-	}
 	held.promise(asked, d.ValidFor)
 	if err := held.confirm(ctx); err != nil {
 		return err
@@ -205,7 +199,11 @@ func (q Queue) process(ctx context.Context, d delivery, asked time.Time, handle 
 	case !hasFailed && loss != nil:
 		// Only an outage is certainly not the fault of the message.
 		if !held.isCutOff.Load() {
-			held.release = counted
+			held.release = q.post(d.Receipt, "release")
+			if d.Backoff > 0 {
+				// Unfinished work has not failed, so the queue's back-off does not apply.
+				held.release.body["delay"] = 0
+			}
 		}
 		held.giveBack()
 	case !hasFailed && err != nil && ctx.Err() != nil:

@@ -137,7 +137,7 @@ func (s *subscriber) answer(ctx context.Context) error {
 	if s.isAnswerDue && s.verdict != nil {
 		r := s.request(http.MethodPut)
 		r.body = s.verdict
-		// An older sidecar does not ask, and a restarted one will on the next stream.
+		// A sidecar that has restarted asks again on the next stream.
 		if err := s.client.call(ctx, r, nil); err != nil && !isKind(err, "unknown") {
 			return err
 		}

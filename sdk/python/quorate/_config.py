@@ -160,7 +160,7 @@ class Subscriber:
             if self._is_answer_due and self.verdict and self._lines:
                 self._sidecar.call(Request("PUT", self._path(), self.verdict))
         except Error as error:
-            # An older sidecar does not ask, and a restarted one will on the next stream.
+            # A sidecar that has restarted asks again on the next stream.
             if error.kind != "unknown":
                 raise
         self._is_answer_due = False

@@ -12,20 +12,18 @@ PATIENCE = 0.1
 
 
 class Heartbeats:
-    """The stream of a lease. `status` is that of its response, or 0 if there was none."""
+    """The stream of a lease."""
 
     def __init__(self, sidecar: Sidecar, path: str, limit: float) -> None:
         self._link, self._asked = sidecar.connect(limit), monotonic()
         self._unread, self.valid_until, self.is_open = b"", 0.0, False
-        self.status = 0
         try:
             # With HTTP/1.0, the lines come without the frames of chunks.
             head = f"POST {path} HTTP/1.0\r\nHost: localhost\r\nContent-Length: 0\r\n\r\n"
-            with suppress(OSError, ValueError):
+            with suppress(OSError):
                 self._link.sendall(head.encode())
                 self._unread = self._link.recv(BACKLOG)
-                self.status = int(self._unread[9:12])
-            self.is_open = self.status == 200
+            self.is_open = self._unread[9:12] == b"200"
         finally:
             if not self.is_open:
                 self.close()

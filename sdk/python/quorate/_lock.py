@@ -34,8 +34,7 @@ class Lock(Grant):
 
     def _attend(self, limit: float) -> None:
         self._catch_up()
-        # An older sidecar has no such streams.
-        if self._beats and (self._beats.is_open or self._beats.status in (404, 405)):
+        if self._beats and self._beats.is_open:
             return
         with suppress(Unavailable):
             beats = Heartbeats(self._terms.sidecar, f"{self._terms.renewal.path}/hold", limit)

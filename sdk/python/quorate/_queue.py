@@ -94,15 +94,6 @@ class Message(Grant):
             return self._is_cut_off
         return not isinstance(error, SystemExit) or error.code in ORDERLY
 
-    def _send_release(self, request: Request) -> None:
-        try:
-            super()._send_release(request)
-        except Error as error:
-            if error.kind != "invalid":
-                raise
-            # An older sidecar counts every delivery.
-            super()._send_release(replace(request, body=self._at_once))
-
     def _attend(self, limit: float) -> None:
         if monotonic() > self._suspicious_at and self._time_limit == inf:
             self._suspicious_at = inf

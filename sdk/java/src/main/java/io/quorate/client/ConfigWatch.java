@@ -166,7 +166,7 @@ public final class ConfigWatch implements AutoCloseable {
     try {
       sidecar.call(refusal == null ? verdict : verdict.with("refusal", refusal));
     } catch (QuorateException e) {
-      // An older sidecar does not ask, and a restarted one will on the next stream.
+      // A sidecar that has restarted asks again on the next stream.
       if (!e.is("unknown")) {
         throw e;
       }

@@ -87,15 +87,7 @@ final class Delivery {
   }
 
   private void releaseUnspent() {
-    try {
-      sidecar.call(release().with("keepAttempt", true));
-    } catch (QuorateException e) {
-      if (!e.is("invalid")) {
-        throw e;
-      }
-      // An older sidecar counts every delivery.
-      releaseAtOnce();
-    }
+    sidecar.call(release().with("keepAttempt", true));
   }
 
   /** Unfinished work has not failed, so the queue's back-off does not apply. */
