@@ -397,8 +397,7 @@ async fn labelled_pods_never_start_without_a_sidecar() {
             &json!({"cpu": "250m", "memory": "80Mi"})
         )
     );
-    // An image of another version may not know the probe that runs a program.
-    assert!(of_sidecar["startupProbe"]["httpGet"].is_object());
+    assert!(of_sidecar["startupProbe"]["exec"].is_object());
     fs::write(&parameters, rendered(&TEMPLATES, &values)).unwrap();
     assert_eq!(
         plugin(&manifest, &["--params", &parameters.display().to_string()]).unwrap(),

@@ -71,14 +71,5 @@ name == 'quorate.io/hook-seconds' && !('quorate.io/hook-timeout' in object.metad
 {{- if and $used (not .Values.global.imageRegistry) .Values.image.registry (not .Values.sidecar.image.registry) }}
   {{- fail "image.registry applies only to the operator's image: set sidecar.image.registry too, and check both repositories (docs/guides/upgrade.md)" }}
 {{- end }}
-{{- /* The sidecars that came with ClusterSets cannot read the state of a rollout, and become stale. */}}
-{{- $apis := .Capabilities.APIVersions }}
-{{- if and ($apis.Has "quorate.io/v1alpha1/ClusterSet") (not ($apis.Has "quorate.io/v1alpha1/ClusterQuorum")) }}
-  {{- range (lookup "quorate.io/v1alpha1" "DistributedConfig" "" "").items }}
-    {{- if and (eq (dig "freshness" "onStale" "" .spec) "Unready") (ne (dig "rollout" "strategy" "Immediate" .spec) "Immediate") }}
-      {{- fail (printf "a rollout of DistributedConfig %s/%s would make pods with old sidecars unready: set its spec.freshness.onStale to Keep until they are recreated (docs/guides/upgrade.md)" .metadata.namespace .metadata.name) }}
-    {{- end }}
-  {{- end }}
-{{- end }}
 {{- $_ := set .Values "deprecated" $used }}
 {{- end }}

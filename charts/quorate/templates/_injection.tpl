@@ -116,8 +116,6 @@ image: {{ include "quorate.image" (list . .Values.sidecar.image) | quote }}
 image-pull-policy: {{ include "quorate.pullPolicy" (list . .Values.sidecar.image) | quote }}
 listen: {{ .Values.injection.listen | quote }}
 log-format: {{ .Values.injection.log.format | quote }}
-{{- /* An image other than the chart's own may be too old for the probe that says what it waits for. */}}
-probe: {{ if include "quorate.injection.hasOwnImage" . }}exec{{ else }}http{{ end }}
 {{- if eq (include "quorate.injection.autoStartup" .) "hook" }}
 auto-startup: hook
 {{- end }}

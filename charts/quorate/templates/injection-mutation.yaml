@@ -125,7 +125,7 @@ spec:
         + variables.mounts.transformList(place, mount, place == 0 || !(container.name in variables.earlier),
         JSONPatch{op: 'add', path: '/spec/{{ $list }}/' + string(index) + '/volumeMounts/' + string(place), value:
         Object.spec.{{ $list }}.volumeMounts{name: 'quorate', mountPath: mount[1], readOnly: true,
-        subPath: (place > 0 && variables.parameters['probe'] == 'exec' ? '.mounts/' : '') + string(mount[2]),
+        subPath: (place > 0 ? '.mounts/' : '') + string(mount[2]),
         subPathExpr: place == 0 && variables.startsByHook && !(container.name in variables.earlier) ? '$(QUORATE_STARTED)' : ''}})).flatten()
         + object.spec.?{{ $list }}.orValue([]).transformList(index, container, variables.startsByHook && !(container.name in variables.earlier),
         (has(container.env) ? [] : [JSONPatch{op: 'add', path: '/spec/{{ $list }}/' + string(index) + '/env', value: []}])
@@ -155,7 +155,7 @@ spec:
         + ('check-command' in variables.annotations ? ['--companion-checks'] : [])
         + ('notify-command' in variables.annotations ? ['--notify-command=' + variables.annotations['notify-command']] : []))
         + variables.volumeArguments
-        + variables.mounts.transformList(place, mount, place > 0 && variables.parameters['probe'] == 'exec', '--mount=' + string(mount[2])),
+        + variables.mounts.transformList(place, mount, place > 0, '--mount=' + string(mount[2])),
         env: [['POD_NAME', 'metadata.name'], ['POD_NAMESPACE', 'metadata.namespace'], ['POD_UID', 'metadata.uid'],
         ['NODE_NAME', 'spec.nodeName']].map(pair, Object.spec.initContainers.env{
         name: pair[0],
@@ -175,11 +175,9 @@ spec:
         ?lifecycle: !variables.startsByHook ? optional.none() :
         optional.of(Object.spec.initContainers.lifecycle{postStart: Object.spec.initContainers.lifecycle.postStart{
         exec: Object.spec.initContainers.lifecycle.postStart.exec{command: ['/quorate-sidecar', '--await-start']}}}),
-        ?startupProbe: variables.startsByHook ? optional.none() : variables.parameters['probe'] == 'exec' ?
+        ?startupProbe: variables.startsByHook ? optional.none() :
         optional.of(Object.spec.initContainers.startupProbe{periodSeconds: 1, timeoutSeconds: 30, failureThreshold: 600,
-        exec: Object.spec.initContainers.startupProbe.exec{command: ['/quorate-sidecar', 'probe']}}) :
-        optional.of(Object.spec.initContainers.startupProbe{periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 600,
-        httpGet: Object.spec.initContainers.startupProbe.httpGet{path: '/readyz', port: 'quorate'}}),
+        exec: Object.spec.initContainers.startupProbe.exec{command: ['/quorate-sidecar', 'probe']}}),
         livenessProbe: Object.spec.initContainers.livenessProbe{periodSeconds: 30, timeoutSeconds: 5, failureThreshold: 3,
         httpGet: Object.spec.initContainers.livenessProbe.httpGet{path: '/livez', port: 'quorate'}},
         readinessProbe: Object.spec.initContainers.readinessProbe{periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 2,

@@ -38,9 +38,6 @@ spec:
     expression: >-
       variables.callerPodNames.size() > 0 ? 'pod ' + variables.callerPodNames[0] : request.userInfo.username + ' (no token of a pod)'
   validations:
-  - expression: has(object.spec.podUID)
-    message: this sidecar is too old to report or vote, so recreate its pod
-    reason: Forbidden
   # Also checks the namespace, since a pod of another one may have rights here.
   - expression: >-
       variables.callerPodNames == [object.spec.pod] && variables.callerPodUIDs == [object.spec.podUID] &&

@@ -25,12 +25,8 @@ pub const SETTINGS: [&str; 12] = [
 const FIXED: [&str; 4] = ["image", PULL_POLICY, "listen", "log-format"];
 const PULL_POLICY: &str = "image-pull-policy";
 
-/// The kind of the startup probe: `exec`, or `http` for an image that may be too old for that. The
-/// ConfigMaps of older charts lack it.
-const PROBE: &str = "probe";
-
-/// Is `hook` if the chart has found that nodes and image can start by the hook, and absent
-/// otherwise. `startup` is then `probe`, which a program that does not know this parameter uses.
+/// Is `hook` if the chart has found that the nodes can start pods by the hook, and absent
+/// otherwise. `startup` is then `probe`.
 pub(crate) const AUTO_STARTUP: &str = "auto-startup";
 
 /// The parameters. Their default is that of the chart's values.
@@ -62,7 +58,6 @@ impl Default for Parameters {
             (PULL_POLICY, "IfNotPresent"),
             ("listen", "0.0.0.0"),
             ("log-format", "text"),
-            (PROBE, "exec"),
             ("path", "/etc/quorate"),
             ("order", "first"),
             ("startup", "probe"),
@@ -96,12 +91,10 @@ impl Parameters {
             let value = value.ok_or(MissingParameter(name))?;
             Ok(((*name).to_owned(), value.to_owned()))
         };
-        let probe = value(&PROBE).unwrap_or_else(|_| (PROBE.into(), "http".into()));
         FIXED
             .iter()
             .chain(&SETTINGS)
             .map(value)
-            .chain([Ok(probe)])
             .chain(value(&AUTO_STARTUP).ok().map(Ok))
             .collect::<Result<_, _>>()
             .map(|all| Self(all).with_safe_pull_policy())
@@ -114,7 +107,7 @@ impl Parameters {
         self
     }
 
-    /// Replaces the image by one of any version.
+    /// Replaces the image.
     #[must_use]
     pub fn with_image(mut self, image: String) -> Self {
         // The policy of an unpublished image is nobody's choice, so another image does not get it.
@@ -122,8 +115,6 @@ impl Parameters {
             self.0.insert(PULL_POLICY.into(), "IfNotPresent".into());
         }
         self.0.insert("image".into(), image);
-        self.0.insert(PROBE.into(), "http".into());
-        self.0.remove(AUTO_STARTUP);
         self.with_safe_pull_policy()
     }
 
@@ -144,9 +135,9 @@ mod tests {
     fn only_an_unpublished_image_is_never_pulled() {
         let default = Parameters::default();
         assert_eq!(default.get("image-pull-policy"), "Never");
-        let mut of_older_chart = json!({"data": default.0});
-        of_older_chart["data"][PULL_POLICY] = "IfNotPresent".into();
-        assert_eq!(Parameters::of(&of_older_chart).as_ref(), Ok(&default));
+        let mut of_chart = json!({"data": default.0});
+        of_chart["data"][PULL_POLICY] = "IfNotPresent".into();
+        assert_eq!(Parameters::of(&of_chart).as_ref(), Ok(&default));
         let mut chosen = default.clone().with_image("mine:1".into());
         chosen.0.insert("image-pull-policy".into(), "Always".into());
         for (before, image, policy) in [
@@ -168,7 +159,6 @@ mod tests {
         assert_eq!(Parameters::of(&map), Ok(Parameters::default()));
         map["data"]["image"] = "mine:1".into();
         map["data"]["image-pull-policy"] = "IfNotPresent".into();
-        map["data"].as_object_mut().unwrap().remove(PROBE);
         assert_eq!(
             Parameters::of(&map),
             Ok(Parameters::default().with_image("mine:1".into()))

@@ -61,8 +61,6 @@ pub struct Request<'v> {
     pub configs: Vec<String>,
     /// The spec of the pod.
     pub spec: &'v Value,
-    /// Whether the sidecar's image is known to have all options of this version.
-    pub(crate) has_current_image: bool,
 }
 
 impl<'v> Request<'v> {
@@ -122,7 +120,6 @@ impl<'v> Request<'v> {
             settings,
             configs,
             spec: &pod["spec"],
-            has_current_image: parameters.get("probe") == "exec",
         })
     }
 

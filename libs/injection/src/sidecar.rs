@@ -98,7 +98,7 @@ fn connect(
         words.into_iter().map(Value::from),
     );
     let own = wanted.iter().filter(|mount| peer.gets(mount));
-    let own = own.map(|mount| files_mount(request, mount, waits));
+    let own = own.map(|mount| files_mount(mount, waits));
     let mounts = program.into_iter().chain(own);
     patch.insert(&format!("{path}/volumeMounts"), 0, mounts);
 }
@@ -189,13 +189,8 @@ fn files_volume(request: &Request<'_>, name: &Value) -> Value {
 
 /// A `subPath` follows changes here: the sidecar switches the files within a config's directory,
 /// and never replaces that directory. The copy in `.mounts` has the active files and nothing else.
-fn files_mount(request: &Request<'_>, mount: &Mount<'_>, waits: bool) -> Value {
-    let parent = if request.has_current_image {
-        ".mounts/"
-    } else {
-        ""
-    };
-    let folder = mount.config.map(|config| format!("{parent}{config}"));
+fn files_mount(mount: &Mount<'_>, waits: bool) -> Value {
+    let folder = mount.config.map(|config| format!(".mounts/{config}"));
     // A kubelet that does not know `fileKeyRef` leaves the variable empty, and then refuses this.
     let guard = (waits && mount.config.is_none()).then(|| format!("$({})", startup::VARIABLE));
     without_nulls(json!({
@@ -247,15 +242,9 @@ fn sidecar(request: &Request<'_>, parameters: &Parameters) -> Value {
             "failureThreshold": failures})
     };
     let is_by_hook = startup::is_by_hook(request);
-    let startup_probe = match parameters.get("probe") {
-        "exec" => startup::probe(),
-        _ => probe("/readyz", 1, 600),
-    };
     let mut arguments = companion::sidecar_arguments(request).unwrap_or_default();
     arguments.extend(volumes::arguments(request));
-    let mounted = request
-        .with_prefix(files::MOUNT)
-        .filter(|_| request.has_current_image);
+    let mounted = request.with_prefix(files::MOUNT);
     arguments.extend(mounted.map(|(config, _)| format!("--mount={config}")));
     without_nulls(json!({
         "name": SIDECAR,
@@ -266,7 +255,7 @@ fn sidecar(request: &Request<'_>, parameters: &Parameters) -> Value {
         "env": env(request, parameters),
         "ports": [{"name": "quorate", "containerPort": number("port")}],
         "resources": resources::of_sidecar(request),
-        "startupProbe": (!is_by_hook).then_some(startup_probe),
+        "startupProbe": (!is_by_hook).then(startup::probe),
         "lifecycle": is_by_hook.then(startup::lifecycle),
         "livenessProbe": probe("/livez", 30, 3),
         "readinessProbe": probe("/readyz", 5, 2),

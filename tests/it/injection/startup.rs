@@ -17,7 +17,7 @@ const OTHER_IMAGE: &str = "--set=sidecar.image.tag=v9";
 const PROBE: &str = "--set=injection.defaults.startup=probe";
 
 #[test]
-fn versions_and_image_decide_how_pods_start() {
+fn the_versions_decide_how_pods_start() {
     let helm = Helm::new(None).unwrap();
     for (server, values, automatic) in [
         ("1.37.2", &[][..], ""),
@@ -25,7 +25,7 @@ fn versions_and_image_decide_how_pods_start() {
         ("v1.38.0-gke.1", &[], "hook"),
         ("1.34.0", &[NEW_NODES], ""),
         ("1.38.0", &["--set=injection.minNodeVersion=v1.34.9"], ""),
-        ("1.38.0", &[OTHER_IMAGE], ""),
+        ("1.38.0", &[OTHER_IMAGE], "hook"),
         (
             "1.38.0",
             &[PROBE, "--set=injection.minNodeVersion=null"],
@@ -56,13 +56,13 @@ fn the_notes_name_the_value_for_a_faster_start() {
     for (values, expected) in [
         (&[][..], "minNodeVersion=1.35"),
         (&[NEW_NODES], ""),
-        (&[NEW_NODES, OTHER_IMAGE], "startup=hook"),
+        (&[NEW_NODES, OTHER_IMAGE], ""),
         (&[NEW_NODES, PROBE], "startup=auto"),
     ] {
         let install = ["install", "quorate", &chart, "--dry-run=client"];
         let output = helm.run(&[&install, values].concat()).unwrap();
         let notes = output.split_once("\nNOTES:").unwrap().1;
-        for advice in ["minNodeVersion=1.35", "startup=hook", "startup=auto"] {
+        for advice in ["minNodeVersion=1.35", "startup=auto"] {
             assert_eq!(notes.contains(advice), advice == expected, "{notes}");
         }
     }
@@ -105,12 +105,26 @@ async fn both_injectors_choose_the_hook_alike() {
     );
 
     let plain = pod("plain", &[("config", "web")]);
-    let other_image = plugin(&plain, &[&parameters, "--image=old"]).unwrap();
-    assert!(other_image.contains("startupProbe"));
     // An injected pod stays valid where the probe would be chosen.
     let mut injected: Value =
         serde_yaml::from_str(&plugin(&plain, &[&parameters]).unwrap()).unwrap();
     injected["metadata"]["annotations"]["quorate.io/startup"] = json!("probe");
     plugin(&injected.to_string(), &[]).unwrap();
     create(&cluster, SERVED, &injected.to_string()).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_image_with_another_tag_gets_the_same_injection() {
+    let cluster = cluster_with_injection(&[OTHER_IMAGE]).await;
+    let ours = concat!("quorate-sidecar:", env!("CARGO_PKG_VERSION"));
+    let manifest = pod("web", &[("config", "web"), ("mount.web", "/etc/web")]);
+    let with_ours = plugin(&manifest, &[]).unwrap();
+    assert!(with_ours.contains(ours) && with_ours.contains("subPath: .mounts/web"));
+    let expected = with_ours.replace(ours, "quorate-sidecar:v9");
+    let by_plugin = plugin(&manifest, &["--image=quorate/quorate-sidecar:v9"]).unwrap();
+    assert_eq!(by_plugin, expected);
+    assert_eq!(
+        create(&cluster, SERVED, &manifest).unwrap(),
+        create(&cluster, UNSERVED, &expected).unwrap()
+    );
 }

@@ -1,16 +1,14 @@
-# The deprecated annotation is read as its successor, so only the pin is wrong.
+# A stored pod template may have the old name of quorate.io/hook-timeout.
 apiVersion: v1
 kind: Pod
 metadata:
-  name: rejected-hook-seconds
+  name: hook-seconds
   labels: {app: web, quorate.io/inject: "true"}
   annotations:
     quorate.io/config: web
     quorate.io/hook-seconds: "45"
-    quorate.io/revision.web: latest
 spec:
   containers:
   - {name: web, image: nginx}
 ---
-rejected:
-- 'quorate.io/revision.web must be a revision such as 7'
+- {op: add, path: /spec/initContainers/0/env/-, value: {name: QUORATE_HOOK_TIMEOUT, value: "45s"}}
