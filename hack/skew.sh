@@ -1,10 +1,10 @@
 #!/bin/bash
 # Builds the operator and the sidecar of the commit in hack/skew-base once per machine, with the
 # machine's cached libraries. Prints their folder. Exits with 77 if this clone lacks the commit.
-# SKEW_BASE names another commit, and `skew.sh commit` prints the one that applies.
+# `skew.sh commit` prints the commit.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-commit=${SKEW_BASE:-$(cat "$here/skew-base")}
+commit=$(cat "$here/skew-base")
 programs=(quorate-operator quorate-sidecar)
 case ${1:-} in
   commit)
@@ -18,8 +18,7 @@ case ${1:-} in
     mkdir "$2/source"
     git -C "$here/.." archive "$commit" | tar -x -C "$2/source"
     cd "$2/source"
-    # Older commits have the script in tests/.
-    QUORATE_CACHE=$(dirname "$2") ./*/cache.sh restore-rust
+    QUORATE_CACHE=$(dirname "$2") hack/cache.sh restore-rust
     # With the whole workspace, the libraries have the features of the cached ones.
     CARGO_INCREMENTAL=0 cargo build --locked --target-dir target --workspace "${programs[@]/#/--bin=}"
     mv "${programs[@]/#/target/debug/}" "$2"

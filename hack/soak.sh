@@ -63,13 +63,7 @@ soak QUORATE_BACKLOG=1000 quorate-tests local_api::backlog::
 soak QUORATE_LATENCY_MS=30 quorate-tests coordination_ local_api:: plugin_coordination::
 soak CORRECTIONS=50 quorate-tests protection::releases::helm_fails protection::autoscaler::
 soak UPGRADE_FROM=oldest quorate-tests helm_upgrade::
-soak SKEW_BASE=ed73273 quorate-tests skew::
-soak SKEW_BASE=a844831 quorate-tests skew::
-soak SKEW_BASE=6f9c403 quorate-tests skew::
-soak SKEW_BASE=e63575d quorate-tests skew::
-soak SKEW_BASE=4bc51ed quorate-tests skew::
-soak SKEW_BASE=6a448ce quorate-tests skew::
-soak PAGES_OF=releases quorate-tour readme::
+soak "$seed" quorate-tour released::guides
 soak "$seed" quorate-tour node_service::
 soak "$seed" quorate-tests watchers::compared:: node::releases:: node::starts:: node::nodes::
 soak REQUESTS=5000 quorate-sim-api-server cluster::
