@@ -12,10 +12,11 @@ use kube::{Resource, api::ListParams, core::NamespaceResourceScope};
 use quorate_client::{error_chain, list};
 use quorate_coordination::{KubeState, LockState};
 use quorate_crds::{DistributedCounter, DistributedQueue, names};
+use quorate_judge::Key;
 use serde::de::DeserializeOwned;
 
 use crate::{
-    Key, Operator,
+    Operator,
     api::{call, in_scope, scopes},
     server::gauges::{Metric, Objects, Sample},
 };

@@ -12,6 +12,9 @@
 //!
 //! A run depends only on the current state, not on past events, so it can be repeated at any time.
 //! [`controller`] starts the runs, and [`store`] holds what is known between them.
+//!
+//! [`decide`]: quorate_judge::decide
+//! [`status`]: quorate_judge::status
 
 pub mod access;
 pub mod agreement;
@@ -42,4 +45,3 @@ pub mod workloads;
 pub use controller::{Settings, run};
 pub use namespace_limit::NamespaceLimit;
 pub use operator::Operator;
-pub use quorate_judge::{Key, Reason, decide, status};

@@ -6,12 +6,12 @@ use anyhow::Context;
 use quorate_coordination::Process;
 use quorate_crds::{Span, WorkloadKind};
 use quorate_injection::Parameters;
+use quorate_judge::Key;
 use quorate_resolver::Limits;
 use quorate_telemetry::LogFormat;
 use serde_json::{Value, json};
 
 use crate::{
-    Key,
     controller::leader::Election,
     egress::Allowlist,
     notify::NotifyUrl,

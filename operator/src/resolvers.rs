@@ -3,14 +3,13 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use quorate_judge::Key;
 use quorate_resolve::Problems;
 use quorate_resolver::{Limits, Worker};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     time::Instant,
 };
-
-use crate::Key;
 
 /// A job with this much CPU time is costly, as is one past a limit.
 const COSTLY: Duration = Duration::from_millis(500);

@@ -15,12 +15,17 @@ use kube::{
     Api,
     api::{Patch, PatchParams},
 };
+use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, names};
+use quorate_judge::{
+    Key,
+    observed::{HeadSnapshot, ObservedHead, ReplicaReport},
+};
 
 use crate::{
-    Key, Operator,
-    api::{ApiError, call},
-    store::{HeadSnapshot, ObservedHead, ReplicaReport, VolumePod, volume_pods::encode},
+    Operator,
+    api::call,
+    store::{VolumePod, volume_pods::encode},
 };
 
 /// The most pods of a config that one run annotates.
@@ -168,7 +173,7 @@ mod tests {
             lamport: 0,
             reads_gzip: true,
             created_at: jiff::Timestamp::UNIX_EPOCH,
-            reload: crate::store::Reload::default(),
+            reload: quorate_judge::observed::Reload::default(),
         };
         let replicas = BTreeMap::from([("side".to_owned(), replica)]);
         let mut notified_revisions = pods[1].notified_revisions.clone();

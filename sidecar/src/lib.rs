@@ -23,14 +23,10 @@ use anyhow::Context;
 use kube::Client;
 use quorate_coordination::{Boottime, Clock, Hlc, KubeNamespace, Lamport};
 use quorate_http_server::Server;
-pub use quorate_local_api::events;
+use quorate_local_api::{Api, backend::KubeBackend, events};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 
-use api::{
-    Api,
-    backend::KubeBackend,
-    listen::{self, Address},
-};
+use api::listen::{self, Address};
 use companion::client::Companion;
 use files::{
     atomic_writer::AtomicWriter,
@@ -235,7 +231,8 @@ async fn local_api(
         namespace: KubeNamespace::new(client, &shared.options.namespace),
     };
     let api = Api::new(Arc::clone(shared), objects, session);
-    let server = listen::server(listener, api.router(), shared.options.api_max_connections);
+    let server =
+        quorate_local_api::server(listener, api.router(), shared.options.api_max_connections);
     Ok((server, api))
 }
 

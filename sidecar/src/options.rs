@@ -10,10 +10,11 @@ use clap::{
 };
 use quorate_crds::Span;
 use quorate_http_server::MAX_CONNECTIONS;
+use quorate_local_api::is_label;
 use quorate_telemetry::LogFormat;
 
 use crate::{
-    api::{is_label, listen::Address},
+    api::listen::Address,
     files::volume::VolumeOptions,
     hooks::reload_hook::{Action, ReloadHook, ReloadHooks},
 };

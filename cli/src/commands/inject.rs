@@ -5,17 +5,14 @@ use std::path::Path;
 use quorate_injection::{
     InjectOutcome, InjectionProblem, Parameters, inject, request, warnings, workload::Places,
 };
-use quorate_resolve::to_yaml;
+use quorate_resolve::{Position, to_yaml, yaml::Node};
 use serde_json::Value;
 
 use crate::{
     commands::lint::{Diagnostic, diagnostics_text},
     exit::{CliError, Exit, Result},
     format::Style,
-    manifest::{
-        files::{self, ManifestText},
-        yaml::{self, Node, Position},
-    },
+    manifest::files::{self, ManifestText},
     options::{self, Output},
     pointer,
     printer::{Printer, note, write_stdout},
@@ -75,7 +72,11 @@ fn parameters_in(path: &Path) -> Result<Parameters> {
     let name = path.display();
     let mut missing = None;
     for text in files::read(&[path.to_owned()])? {
-        for document in yaml::parse(&text.text).0.iter().map(Node::value) {
+        for document in quorate_resolve::yaml::parse(&text.text)
+            .0
+            .iter()
+            .map(Node::value)
+        {
             let items = document["items"]
                 .as_array()
                 .map_or(std::slice::from_ref(&document), Vec::as_slice);
@@ -118,7 +119,7 @@ fn inject_files(texts: &[ManifestText], parameters: &Parameters) -> Injection {
 
 impl Injection {
     fn take(&mut self, file: &str, part: &Part<'_>, parameters: &Parameters) {
-        let (nodes, errors) = yaml::parse(part.text);
+        let (nodes, errors) = quorate_resolve::yaml::parse(part.text);
         let at = |position: Position, message: String| Diagnostic {
             file: file.to_owned(),
             line: part.line + position.line,

@@ -8,9 +8,10 @@ use std::{
 };
 
 use cel::{Context, Env, Value as Cel, extensions};
+use quorate_resolve::yaml::Node;
 use serde_json::{Map, Value, json};
 
-use super::{examples, yaml::Node};
+use super::examples;
 
 /// A violation of the CRD.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -291,13 +292,12 @@ mod tests {
     use quorate_crds::field_path;
 
     use super::*;
-    use crate::manifest::yaml;
 
     fn violations(spec: &str) -> Vec<String> {
         let text = format!(
             "apiVersion: quorate.io/v1alpha1\nkind: DistributedConfig\nmetadata: {{name: web}}\nspec: {spec}\n"
         );
-        let (documents, errors) = yaml::parse(&text);
+        let (documents, errors) = quorate_resolve::yaml::parse(&text);
         assert_eq!(errors, []);
         check(&documents[0])
             .iter()

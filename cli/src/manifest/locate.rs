@@ -3,12 +3,13 @@
 
 use quorate_crds::{DistributedConfig, Layer};
 use quorate_resolve::{
-    Location, Problem, ProblemKind, SourceKind, SourceRef, Syntax, limits::MAX_HOPS, position_of,
+    Location, Position, Problem, ProblemKind, SourceKind, SourceRef, Syntax, limits::MAX_HOPS,
+    position_of,
 };
 
 use super::{
     objects::{Manifests, Object},
-    yaml::{Position, position_in_text},
+    yaml::position_in_text,
 };
 use crate::pointer;
 

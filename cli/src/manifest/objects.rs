@@ -5,12 +5,13 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use quorate_coordination::lock::object_name;
 use quorate_crds::DistributedConfig;
-use quorate_resolve::{Keys, SourceKind, SourceRef, Sources, files_from::Labelled};
-
-use super::{
-    files::ManifestText,
-    yaml::{self, Entry, Kind, Node, Position},
+use quorate_resolve::{
+    Keys, Position, SourceKind, SourceRef, Sources,
+    files_from::Labelled,
+    yaml::{Entry, Kind, Node},
 };
+
+use super::files::ManifestText;
 
 /// A problem, and where to fix it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,7 +82,7 @@ impl Manifests {
     pub fn of(texts: &[ManifestText], namespace: &str) -> Self {
         let mut manifests = Self::default();
         for (file, text) in texts.iter().enumerate() {
-            let (documents, errors) = yaml::parse(&text.text);
+            let (documents, errors) = quorate_resolve::yaml::parse(&text.text);
             let findings = errors.into_iter().map(|f| Finding {
                 file,
                 position: f.position,

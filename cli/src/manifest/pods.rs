@@ -6,13 +6,10 @@ use quorate_injection::{
     request::{SIDECAR, list},
     workload::Places,
 };
-use quorate_resolve::SourceKind;
+use quorate_resolve::{SourceKind, yaml::Node};
 use serde_json::Value;
 
-use super::{
-    objects::{Finding, Foreign},
-    yaml::Node,
-};
+use super::objects::{Finding, Foreign};
 use crate::pointer;
 
 /// The annotation that names the configs of a pod.

@@ -4,11 +4,14 @@
 //! checks.
 
 use quorate_crds::{DistributedConfig, KeyStyle, Layer};
-use quorate_resolve::{Merged, SourceKind, SourceRef, Syntax, Tree, is_known_format, keys};
+use quorate_resolve::{
+    Merged, Position, SourceKind, SourceRef, Syntax, Tree, is_known_format, keys,
+    yaml::{Entry, Kind, Node, parse},
+};
 
 use super::{
     objects::{Finding, Manifests, Object},
-    yaml::{Entry, Kind, Node, Position, parse, position_in_text},
+    yaml::position_in_text,
 };
 use crate::pointer;
 

@@ -1,10 +1,6 @@
-//! The YAML of manifests, which `quorate-resolve` parses as kubectl does, and positions in texts
-//! inside of manifests.
+//! Positions in the texts inside of manifests.
 
-pub use quorate_resolve::{
-    ParseError, Position,
-    yaml::{Entry, Kind, Node, parse},
-};
+use quorate_resolve::{Position, yaml::Node};
 
 /// Converts a position in the text of a node to a position in the file. Only literal blocks keep
 /// lines as they are; for other strings this is the start of the text.
@@ -26,6 +22,8 @@ pub fn position_in_text(node: &Node, inner: Position) -> Position {
 
 #[cfg(test)]
 mod tests {
+    use quorate_resolve::yaml::parse;
+
     use super::*;
 
     #[test]

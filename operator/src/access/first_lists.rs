@@ -7,10 +7,11 @@ use kube::runtime::watcher::{self, Event};
 use parking_lot::Mutex;
 use quorate_client::Raw;
 use quorate_crds::names;
+use quorate_judge::Key;
 use tokio::time::Instant;
 
 use super::{ManagedObject, RbacChange, Request, change, granted, request, was_granted};
-use crate::{Key, observe::Scope, store::CachedAccess};
+use crate::{observe::Scope, store::CachedAccess};
 
 /// The lists of both kinds in a scope.
 pub(super) struct FirstLists<'a> {

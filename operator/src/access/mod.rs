@@ -18,16 +18,18 @@ use kube::{
     api::{DeleteParams, ObjectMeta, PostParams, Preconditions},
     core::NamespaceResourceScope,
 };
+use quorate_client::{ApiError, found};
 use quorate_crds::{ConfigReplica, DistributedConfig, head::owner, names};
+use quorate_judge::{Key, Reason, observed::AccessStatus};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::Instant;
 
 use crate::{
-    Key, Operator, Reason,
-    api::{ApiError, call, found},
+    Operator,
+    api::call,
     observe::read_config,
     revisions::{is_of_a_config, is_owned},
-    store::{AccessStatus, CachedAccess, Drift, Store},
+    store::{CachedAccess, Drift, Store},
     workloads::pins,
 };
 

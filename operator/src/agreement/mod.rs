@@ -15,6 +15,7 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 use archive::{Archive, ArchiveError, UNREFERENCED_GRACE};
 pub use checks::Checks;
 use parking_lot::{Mutex, MutexGuard};
+use quorate_client::ApiError;
 use quorate_coordination::{
     Register as _, RegisterError, Session, Version as _, Versioned,
     clusters::CALL_TIMEOUT,
@@ -24,10 +25,11 @@ use quorate_crds::{
     Agreed, AgreedEntry, Agreement, AgreementStatus, DistributedConfig, Proposal, head::Bundle,
     names,
 };
+use quorate_judge::{Key, decide::Desired};
 use quorate_resolve::Problems;
 use tokio::time::{Instant, timeout};
 
-use crate::{Key, Operator, api::ApiError, clusters::QuorumClients, decide::Desired};
+use crate::{Operator, clusters::QuorumClients};
 
 /// How often the decision is read without any event.
 pub const RESYNC: Duration = Duration::from_secs(10);

@@ -3,11 +3,8 @@
 use std::{future::Future, time::Duration};
 
 use kube::{Api, Client, Resource, core::NamespaceResourceScope};
-use quorate_client::Raw;
-
-use crate::Key;
-
-pub use quorate_client::{ApiError, describe, found};
+use quorate_client::{ApiError, Raw};
+use quorate_judge::Key;
 
 /// The time limit of a call.
 pub const CALL_LIMIT: Duration = Duration::from_secs(10);

@@ -3,12 +3,15 @@
 
 use kube::Client;
 use quorate_crds::{DistributedConfig, head::Head};
+use quorate_judge::{
+    Key, Reason,
+    observed::{ArchiveFailure, HeadSnapshot, ObservedHead},
+};
 
 use super::ApplyError;
 use crate::{
-    Key, Operator, Reason,
+    Operator,
     revisions::{self, log::LogError},
-    store::{ArchiveFailure, HeadSnapshot, ObservedHead},
 };
 
 /// Writes the entry that an earlier run could not write, before the head can change.

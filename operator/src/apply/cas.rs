@@ -7,20 +7,20 @@ use kube::{
     Api, ResourceExt,
     api::{Patch, PatchParams, PostParams},
 };
+use quorate_client::ApiError;
 use quorate_crds::{
     HealthState,
     head::{Bundle, Head},
     names,
 };
+use quorate_judge::{
+    Key,
+    decide::provenance_hash,
+    observed::{HeadSnapshot, ObservedHead, PublishedHead, Version},
+};
 
 use super::{Applier, ApplyError};
-use crate::{
-    Key,
-    api::{ApiError, call},
-    decide::provenance_hash,
-    revisions,
-    store::{HeadSnapshot, ObservedHead, PublishedHead, Version},
-};
+use crate::{api::call, revisions};
 
 /// The most attempts for a write whose result is unknown.
 const ATTEMPTS: u32 = 4;

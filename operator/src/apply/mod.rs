@@ -9,19 +9,23 @@ mod report;
 use std::collections::BTreeSet;
 
 use kube::{Client, ResourceExt};
+use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, head::Head};
-use quorate_resolve::Problems;
-
-use crate::{
-    Key, Operator,
-    api::ApiError,
+use quorate_judge::{
+    Key,
     decide::{
         Action, ApplyOutcome, BlockReason, Desired, NextHead, NoOpReason, RestoreReason,
         facts::{RolloutInputs, encode_voters},
         good_revisions, prunable_revisions,
     },
+    observed::{HeadSnapshot, ObservedCandidate, ObservedHead, Version},
+};
+use quorate_resolve::Problems;
+
+use crate::{
+    Operator,
     revisions::{self, inputs::InputHistory},
-    store::{HeadSnapshot, ObservedCandidate, ObservedHead, Store, Version},
+    store::Store,
 };
 
 pub use archive::archive_published;

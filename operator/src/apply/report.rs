@@ -2,14 +2,11 @@
 
 use k8s_openapi::api::events::v1::Event;
 use kube::{Api, Client, Resource, ResourceExt, api::PostParams, core::Request};
-use quorate_client::Raw;
+use quorate_client::{ApiError, Raw};
 use quorate_crds::{DistributedConfig, DistributedConfigStatus};
+use quorate_judge::{Key, Reason, status};
 
-use crate::{
-    Key, Operator, Reason,
-    api::{ApiError, call},
-    status,
-};
+use crate::{Operator, api::call};
 
 /// Emits events that this operator has not emitted yet. An event that the API server rejects is
 /// only logged. `of_rollback` is sent if the event of a rollback is new.

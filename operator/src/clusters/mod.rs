@@ -20,17 +20,18 @@ use kube::{
     api::{ListParams, PostParams},
 };
 use parking_lot::{Mutex, MutexGuard};
-use quorate_client::{Cause, timed};
+use quorate_client::{ApiError, Cause, timed};
 use quorate_coordination::clusters::{CALL_TIMEOUT, NamedClient, SecretVersions, clients};
 use quorate_crds::{Acceptor, ClusterQuorum, ClusterQuorumSpec};
+use quorate_judge::Key;
 use tokio::{
     task::JoinSet,
     time::{Instant, sleep},
 };
 
 use crate::{
-    Key, NamespaceLimit, Operator,
-    api::{ApiError, call, in_scope, scopes},
+    NamespaceLimit, Operator,
+    api::{call, in_scope, scopes},
     egress::{Allowlist, Connector, member_client},
 };
 

@@ -2,8 +2,7 @@
 //! sources.
 
 use quorate_crds::{RolloutState, head::Head};
-
-use crate::{decide::rejected_changes::RejectedChanges, store::TemplateId};
+use quorate_judge::{decide::rejected_changes::RejectedChanges, observed::TemplateId};
 
 /// Returns the rollout state with the present digests of these templates, if it has older ones.
 pub fn with_places<'a>(

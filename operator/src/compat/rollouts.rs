@@ -5,15 +5,15 @@
 //! The first run after the upgrade recognizes them, and records the hash.
 
 use kube::Client;
+use quorate_client::{ApiError, found};
 use quorate_crds::{Cause, DistributedConfig, Phase, RolledBack, RolloutState, head::Head};
+use quorate_judge::{
+    decide::{Desired, rejected_changes::RejectedChanges},
+    observed::HeadSnapshot,
+};
 use quorate_resolve::{Problems, has_same_values};
 
-use crate::{
-    api::{ApiError, found},
-    decide::{Desired, rejected_changes::RejectedChanges},
-    revisions,
-    store::HeadSnapshot,
-};
+use crate::revisions;
 
 /// Returns the rollout state with the missing hash, if the layers still have that content.
 ///

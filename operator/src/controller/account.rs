@@ -3,19 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_crds::{ChangedSource, DistributedConfig};
-use quorate_resolve::{
-    Bundle, ProblemKind, Problems,
-    difference::{ChangedKeys, Origins, unvalidated},
-    workload::View,
-};
-use tokio::{task::spawn_blocking, time::timeout};
-
-use super::{report::delivery_inputs, resolve::resolve, run::Run};
-use crate::{
-    Key, Operator,
+use quorate_judge::{
+    Key,
     decide::{Desired, facts::RolloutInputs, inputs_hash},
-    observe::releases::Reader,
-    protection, revisions,
+    observed::{HeadSnapshot, ObservedWorkload, SourceSnapshot, Tool, protections::HelmRevision},
     status::{
         ConditionSet,
         account::{
@@ -24,8 +15,16 @@ use crate::{
             workload::{Facts, Neighbour, add_readers, rejected_sources},
         },
     },
-    store::{HeadSnapshot, ObservedWorkload, SourceSnapshot, Tool, protections::HelmRevision},
 };
+use quorate_resolve::{
+    Bundle, ProblemKind, Problems,
+    difference::{ChangedKeys, Origins, unvalidated},
+    workload::View,
+};
+use tokio::{task::spawn_blocking, time::timeout};
+
+use super::{report::delivery_inputs, resolve::resolve, run::Run};
+use crate::{Operator, observe::releases::Reader, protection, revisions};
 
 /// How long a status waits for the revision that a change is compared with.
 const READ_LIMIT: Duration = Duration::from_secs(2);

@@ -3,6 +3,11 @@
 use std::sync::Arc;
 
 use quorate_crds::DistributedConfig;
+use quorate_judge::{
+    Key,
+    decide::Desired,
+    observed::{HeadSnapshot, ObservedHead},
+};
 use quorate_resolve::{Problem, ProblemKind, Problems, change};
 
 use super::{
@@ -10,12 +15,7 @@ use super::{
     hold::{Screening, is_new},
     resolve::resolve,
 };
-use crate::{
-    Key,
-    agreement::Checks,
-    decide::Desired,
-    store::{HeadSnapshot, ObservedHead},
-};
+use crate::agreement::Checks;
 
 impl Screening<'_> {
     /// Returns the decided content, or why this cluster does not publish it.

@@ -4,10 +4,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_crds::{Gate, RollbackCause, Rollout, Span, head::Head};
-
-use super::gates::{check, concerned, subject, warm_up};
-use crate::{
-    Key, Operator,
+use quorate_judge::{
+    Key,
     decide::{
         delivery::rotation,
         facts::{PinnedPod, RolloutInputs, Times},
@@ -18,8 +16,13 @@ use crate::{
             implied_gates::{accepts_redirects, is_required},
         },
     },
-    gates::{Check, GateError, Pods, Readings, Subject},
-    store::Pod,
+    observed::{GateError, Pod},
+};
+
+use super::gates::{check, concerned, subject, warm_up};
+use crate::{
+    Operator,
+    gates::{Check, Pods, Readings, Subject},
 };
 
 /// The most old pods that are asked. One that passes is enough.

@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use quorate_crds::DistributedConfig;
+use quorate_judge::{Key, decide::Desired, observed::HeadSnapshot};
 use quorate_resolve::{Problem, ProblemKind, Problems};
 
 use super::{RunError, hold::is_new};
 use crate::{
-    Key, Operator,
-    decide::Desired,
+    Operator,
     observe::{ReadError, pods},
-    store::HeadSnapshot,
 };
 
 /// When the pods are listed again, since no event tells of a pod without a sidecar.

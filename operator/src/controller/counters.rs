@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use quorate_crds::{DistributedConfig, head::Head};
-
-use super::gates::subject;
-use crate::{
-    Key, Operator,
+use quorate_judge::{
+    Key,
     decide::{
         facts::{RolloutInputs, rollout_of},
         pods::Exposure,
         verdict::implied_gates::with_implied,
     },
-    store::counters::CounterLook,
 };
+
+use super::gates::subject;
+use crate::{Operator, store::counters::CounterLook};
 
 /// Returns a warning if a pod's metrics have no counter of requests, and looks again if that is
 /// due.

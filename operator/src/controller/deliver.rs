@@ -3,12 +3,15 @@
 use std::time::Duration;
 
 use quorate_crds::DistributedConfig;
+use quorate_judge::{
+    Key,
+    decide::{ApplyOutcome, BlockReason},
+};
 use tokio::time::{sleep, timeout};
 
 use super::run::Run;
 use crate::{
-    Key, Operator,
-    decide::{ApplyOutcome, BlockReason},
+    Operator,
     observe::pods,
     outputs, protection,
     store::OUTPUT_INTERVAL,

@@ -3,19 +3,23 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_crds::{DistributedConfig, Strategy};
-use quorate_resolve::Problems;
-use tokio::time::Instant;
-
-use super::{RunError, gates, polling, run::Run};
-use crate::{
-    Key, Operator, compat,
+use quorate_judge::{
+    Key,
     decide::{
         Action, ApplyOutcome, Decision, DecisionInput, Desired, decide,
         facts::{Preliminary, RolloutInputs},
         releases, rollout_of,
     },
+    observed::{Assessment, HeadSnapshot},
+};
+use quorate_resolve::Problems;
+use tokio::time::Instant;
+
+use super::{RunError, gates, polling, run::Run};
+use crate::{
+    Operator, compat,
     observe::{ReadError, logs, pods},
-    store::{Assessment, HeadSnapshot, Store},
+    store::Store,
 };
 
 /// The oldest list of pods that is used during a rollout.

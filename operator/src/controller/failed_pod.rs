@@ -15,7 +15,12 @@ use kube::{
     Api, Client, Resource, ResourceExt,
     api::{LogParams, ObjectMeta, PostParams},
 };
+use quorate_client::{ApiError, found};
 use quorate_crds::{DistributedConfig, head::Head, names};
+use quorate_judge::{
+    Key,
+    decide::{ApplyOutcome, BlockReason},
+};
 use quorate_resolve::{
     Sources,
     failure::{self, FailedContainer, FailedPod, crash, has_restarted, suspects},
@@ -24,14 +29,7 @@ use quorate_resolve::{
 use tokio::{task::spawn_blocking, time::timeout};
 
 use super::run::Run;
-use crate::{
-    Key, Operator,
-    api::{ApiError, call, found},
-    decide::{ApplyOutcome, BlockReason},
-    observe::pods,
-    protection::is_reported_as_failing,
-    revisions,
-};
+use crate::{Operator, api::call, observe::pods, protection::is_reported_as_failing, revisions};
 
 /// How long a rollback waits. A slower read goes on beside it, and may still find the pod.
 const ROLLBACK_DELAY: Duration = Duration::from_secs(2);

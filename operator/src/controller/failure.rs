@@ -4,17 +4,14 @@ use std::{convert::Infallible, time::Duration};
 
 use parking_lot::Mutex;
 use quorate_crds::DistributedConfig;
+use quorate_judge::{Key, observed::AccessStatus, status::account};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
     RunError,
     report::{Report, write_status},
 };
-use crate::{
-    Key, Operator,
-    status::account,
-    store::{AccessStatus, shows_failure},
-};
+use crate::{Operator, store::shows_failure};
 
 /// Errors that may pass by themselves are reported after this many runs, or after this time.
 const PATIENCE: (u32, Duration) = (5, Duration::from_secs(3));

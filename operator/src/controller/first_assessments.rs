@@ -8,17 +8,19 @@ use std::{
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{api::ListParams, core::PartialObjectMeta};
-use quorate_client::Raw;
+use quorate_client::{ApiError, Raw};
 use quorate_crds::{ConfigReplica, names};
+use quorate_judge::{
+    Key,
+    observed::{Assessment, HeadSnapshot},
+};
 use tokio::time::{sleep, timeout};
 
 use super::{evaluate::expected_assessment, reconcile::RESYNC};
 use crate::{
-    Key,
-    api::ApiError,
     observe::{Scope, logs, watches::parse_replica},
     revisions,
-    store::{Assessment, HeadSnapshot, Store},
+    store::Store,
 };
 
 /// How often the queue is asked for the end of the first runs.

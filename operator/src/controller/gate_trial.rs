@@ -8,18 +8,21 @@ use std::{sync::Arc, time::Duration};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, Gate, GateTrial, names};
-
-use super::gates::{concerned, subject};
-use crate::{
-    Key, Operator,
+use quorate_judge::{
+    Key,
     decide::{
         facts::{RolloutInputs, rollout_of, words::name_list},
         verdict::implied_gates::{accepts_redirects, with_implied},
     },
-    gates::{Check, GateError, GateResult, Pods, Readings},
-    observe::pods,
+    observed::{GateError, GateResult, GateState, HeadSnapshot, Pod},
     status::gate_status,
-    store::{GateState, HeadSnapshot, Pod},
+};
+
+use super::gates::{concerned, subject};
+use crate::{
+    Operator,
+    gates::{Check, Pods, Readings},
+    observe::pods,
 };
 
 /// A gate `metrics` gets this many readings, a second apart.

@@ -3,17 +3,21 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_crds::{DistributedConfig, Gate, Rollout};
-
-use super::both_sides::BothSides;
-use crate::{
-    Key, Operator,
+use quorate_judge::{
+    Key,
     decide::{
         facts::{RolloutInputs, Times, rollout_of},
         verdict::implied_gates::{COMMAND, with_implied},
     },
-    gates::{Check, GateError, GateResult, Pods, Subject},
+    observed::{GateError, GateResult, HeadSnapshot, Pod},
+};
+
+use super::both_sides::BothSides;
+use crate::{
+    Operator,
+    gates::{Check, Pods, Subject},
     observe::pods,
-    store::{HeadSnapshot, Pod, StepState},
+    store::StepState,
 };
 
 /// How long the errors of a pod that has just started do not count.

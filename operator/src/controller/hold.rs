@@ -4,20 +4,18 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_crds::{DistributedConfig, head::Head};
+use quorate_judge::{
+    Key,
+    decide::{Desired, inputs_hash, rollout::passed},
+    observed::{HeadSnapshot, ObservedHead, PublishedHead, SourceSnapshot},
+    status::Findings,
+};
 use quorate_resolve::{
     Bundle, Notes, Problem, ProblemKind, Problems, Sources, change, merged_configs, shared,
 };
 
 use super::{RunError, resolve::resolve};
-use crate::{
-    Key, Operator,
-    apply::ApplyError,
-    decide::{Desired, inputs_hash, rollout::passed},
-    observe::ReadError,
-    revisions,
-    status::Findings,
-    store::{HeadSnapshot, ObservedHead, PublishedHead, SourceSnapshot, Verdict},
-};
+use crate::{Operator, apply::ApplyError, observe::ReadError, revisions, store::Verdict};
 
 /// How long an optional source may be gone before files are made without it.
 const GRACE: Duration = Duration::from_secs(10);

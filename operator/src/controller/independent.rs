@@ -2,7 +2,7 @@
 //!
 //! 1. Compares the sources with the stored inputs of the published content.
 //! 2. If all changes can go to the pods, stores their inputs.
-//! 3. Otherwise renders each choice of [`crate::decide::independent`], and checks it like any
+//! 3. Otherwise renders each choice of [`quorate_judge::decide::independent`], and checks it like any
 //!    change. The first that passes is desired.
 //! 4. If none does, the content of the last rollback is desired, so that it can return.
 //!
@@ -14,6 +14,17 @@ use std::{sync::Arc, time::Duration};
 use kube::ResourceExt;
 use quorate_coordination::Random;
 use quorate_crds::{DistributedConfig, RejectedContent, RejectedParts, RolloutControl, head::Head};
+use quorate_judge::{
+    decide::{
+        Desired,
+        facts::{Extent, Preliminary, Times},
+        independent::{Choice, Comparison, carry_over},
+        releases,
+        verdict::offers,
+    },
+    observed::{HeadSnapshot, SourceSnapshot},
+    status::{Findings, Independence, ValueState},
+};
 use quorate_resolve::{
     Problem, ProblemKind, Problems,
     inputs::{Input, Parts, StoredInputs},
@@ -27,17 +38,9 @@ use super::{
 use crate::{
     Operator,
     apply::ApplyError,
-    decide::{
-        Desired,
-        facts::{Extent, Preliminary, Times},
-        independent::{Choice, Comparison, carry_over},
-        releases,
-        verdict::offers,
-    },
     observe::{ReadError, pods},
     revisions::inputs::{InputHistory, InputsError},
-    status::{Findings, Independence, ValueState},
-    store::{HeadSnapshot, KnownInputs, SourceSnapshot},
+    store::KnownInputs,
 };
 
 /// When inputs are stored again after a failure that may pass.

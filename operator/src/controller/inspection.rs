@@ -8,6 +8,12 @@ use quorate_crds::{
     Cause, CertificateStatus, DistributedConfig, Rollout,
     head::{BundleFile, Head},
 };
+use quorate_judge::{
+    Key,
+    decide::{ApplyOutcome, Desired, NoOpReason, RestoreReason, facts::Extent},
+    observed::{HeadSnapshot, ObservedHead, versioned},
+    status::Findings,
+};
 use quorate_resolve::{
     Bundle, Problems, SourceKind, SourceRef, Sources,
     accidents::{self, Served, Survey, Verdict},
@@ -17,15 +23,7 @@ use quorate_resolve::{
 use tokio::task::spawn_blocking;
 
 use super::{RunError, hold::is_new, run::Run};
-use crate::{
-    Key, Operator,
-    apply::ApplyError,
-    decide::{ApplyOutcome, Desired, NoOpReason, RestoreReason, facts::Extent},
-    observe::ReadError,
-    revisions,
-    status::Findings,
-    store::{HeadSnapshot, ObservedHead, versioned},
-};
+use crate::{Operator, apply::ApplyError, observe::ReadError, revisions};
 
 /// The most bytes of files that are surveyed without a thread of their own.
 const SMALL: usize = 32 << 10;

@@ -40,10 +40,11 @@ use quorate_client::{Jitter, bounded};
 use quorate_coordination::{Session, queue::gc, restore};
 use quorate_crds::WorkloadKind;
 use quorate_http_server::Server;
+use quorate_judge::Key;
 use tokio::{net::TcpListener, task::JoinSet};
 
 use crate::{
-    Key, NamespaceLimit, Operator, access,
+    NamespaceLimit, Operator, access,
     agreement::Agreements,
     clusters::{self, Clusters},
     egress::Allowlist,

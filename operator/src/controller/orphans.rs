@@ -5,12 +5,11 @@ use std::{collections::BTreeSet, time::Duration};
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, api::DeleteParams};
+use quorate_client::ApiError;
 use quorate_crds::{ConfigReplica, names};
+use quorate_judge::Key;
 
-use crate::{
-    Key, Operator,
-    api::{ApiError, call},
-};
+use crate::{Operator, api::call};
 
 /// A config must be gone at two sweeps. One that is recreated at once numbers its revisions above
 /// those in the reports.

@@ -4,20 +4,19 @@
 use std::time::Duration;
 
 use quorate_crds::{DistributedConfig, RestartState, head::Head};
-
-use super::{deliver::yielding, evaluate::PODS_AGE};
-use crate::{
-    Key, Operator,
+use quorate_judge::{
+    Key,
     decide::{
         facts::{Timeline, Times, rollout_of},
         releases,
         rollout::passed,
         verdict::{fallback, returns},
     },
-    observe::pods,
-    protection,
-    store::{HeadSnapshot, Store},
+    observed::HeadSnapshot,
 };
+
+use super::{deliver::yielding, evaluate::PODS_AGE};
+use crate::{Operator, observe::pods, protection, store::Store};
 
 /// What each pod adds to the interval.
 const PER_POD: Duration = Duration::from_millis(10);

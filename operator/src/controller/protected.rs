@@ -3,6 +3,17 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use quorate_crds::{DistributedConfig, head::Bundle};
+use quorate_judge::{
+    Key,
+    decide::{
+        Desired,
+        delivery::rotation,
+        facts::Times,
+        sources::{Comparison, Hold, Holds, choose::keep_copies},
+    },
+    observed::{HeadSnapshot, ObservedWorkload, SourceSnapshot, peers::Peer},
+    status::{self, Findings},
+};
 use quorate_resolve::{
     Problem, ProblemKind, Problems,
     workload::{Content, Live, Source, with_files},
@@ -10,19 +21,11 @@ use quorate_resolve::{
 
 use super::{RunError, hold::Screening, inspection::Inspection};
 use crate::{
-    Key, Operator,
+    Operator,
     apply::ApplyError,
     compat,
-    decide::{
-        Desired,
-        delivery::rotation,
-        facts::Times,
-        sources::{Comparison, Hold, Holds, choose::keep_copies},
-    },
     observe::{ReadError, pods},
     protection::{self, Holder, restored::Running},
-    status::{self, Findings},
-    store::{HeadSnapshot, ObservedWorkload, SourceSnapshot, peers::Peer},
 };
 
 /// The content that is to be published, or why there is none.

@@ -5,6 +5,12 @@ use std::{collections::BTreeSet, sync::Arc};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use quorate_crds::{ConfigRef, DistributedConfig, Rollout, head::Head, names};
+use quorate_judge::{
+    Key,
+    decide::{Action, ApplyOutcome, Desired, RestoreReason, facts::Preliminary},
+    observed::{HeadSnapshot, ObservedCandidate, ObservedHead, SourceSnapshot, key_of},
+    status,
+};
 use quorate_resolve::{Problem, ProblemKind, Problems, SourceRef, has_same_values};
 use quorate_telemetry::Category;
 
@@ -21,12 +27,10 @@ use super::{
     run::Run,
 };
 use crate::{
-    Key, Operator, agreement,
+    Operator, agreement,
     apply::{Applier, archive_published, emit_events},
-    decide::{Action, ApplyOutcome, Desired, RestoreReason, facts::Preliminary},
     observe::{self, ReadError, View},
-    protection, revisions, status,
-    store::{HeadSnapshot, ObservedCandidate, ObservedHead, SourceSnapshot, key_of},
+    protection, revisions,
 };
 
 /// Reads, resolves, decides and applies. Takes `triggered_at` when the written head contains the

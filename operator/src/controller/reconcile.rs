@@ -4,6 +4,14 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use quorate_crds::DistributedConfig;
+use quorate_judge::{
+    Key,
+    decide::{
+        ApplyOutcome, BlockReason, NoOpReason, RestoreReason, delivery::pin::named, rollout_of,
+    },
+    observed::{AccessStatus, ObservedCandidate},
+    status,
+};
 
 use super::{
     RunError, account, counters,
@@ -17,13 +25,10 @@ use super::{
     victims,
 };
 use crate::{
-    Key, Operator, access, agreement, apply,
-    decide::{
-        ApplyOutcome, BlockReason, NoOpReason, RestoreReason, delivery::pin::named, rollout_of,
-    },
+    Operator, access, agreement, apply,
     observe::{ReadError, pods, starting_pods},
-    protection, status,
-    store::{AccessStatus, ObservedCandidate, STATUS_INTERVAL, has_same_spec, shows_failure},
+    protection,
+    store::{STATUS_INTERVAL, has_same_spec, shows_failure},
     workloads::pins,
 };
 
@@ -307,9 +312,9 @@ mod tests {
         Cause,
         head::{Bundle, Head},
     };
+    use quorate_judge::observed::{HeadSnapshot, Log, ObservedHead, Version};
 
     use super::*;
-    use crate::store::{HeadSnapshot, Log, ObservedHead, Version};
 
     #[test]
     fn a_published_candidate_is_deleted_at_once() {

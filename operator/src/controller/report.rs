@@ -4,20 +4,24 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::events::v1::Event;
+use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, DistributedConfigStatus, WorkloadRef, WorkloadState};
-
-use super::run::Run;
-use crate::{
-    Key, Operator, Reason,
-    api::ApiError,
-    apply::{self, emit_events},
+use quorate_judge::{
+    Key, Reason,
     decide::facts::RolloutInputs,
-    observe::{pods, read_config},
+    observed::{AccessStatus, HeadSnapshot},
     status::{
         self, ConditionSet, DeliveryInputs, Notice, StatusInputs,
         account::{self, Told, workload::news_for_readers},
     },
-    store::{AccessStatus, HeadSnapshot, STATUS_INTERVAL, Store, has_same_spec},
+};
+
+use super::run::Run;
+use crate::{
+    Operator,
+    apply::{self, emit_events},
+    observe::{pods, read_config},
+    store::{STATUS_INTERVAL, Store, has_same_spec},
     volume_refresh,
     workloads::pins,
 };

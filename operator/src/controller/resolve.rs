@@ -3,6 +3,11 @@
 use std::sync::Arc;
 
 use quorate_crds::{DistributedConfig, DistributedConfigSpec};
+use quorate_judge::{
+    Key,
+    decide::{Desired, inputs_hash, secrets_hash, verdict::shared_undo},
+    observed::SourceSnapshot,
+};
 use quorate_resolve::{Bundle, Notes, Problems, Resolution};
 use quorate_resolver::Job;
 use serde_json::Value;
@@ -10,10 +15,9 @@ use tokio::task::spawn_blocking;
 
 use super::RunError;
 use crate::{
-    Key, Operator,
-    decide::{Desired, inputs_hash, secrets_hash, verdict::shared_undo},
+    Operator,
     resolvers::{Refusal, Resolvers},
-    store::{SourceSnapshot, Store},
+    store::Store,
 };
 
 /// The most weight that the files of a small config have together.

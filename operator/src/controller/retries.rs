@@ -10,8 +10,7 @@ use std::{
 };
 
 use quorate_client::Backoff;
-
-use crate::Key;
+use quorate_judge::Key;
 
 /// The limits of the first and of the longest delay.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(30));

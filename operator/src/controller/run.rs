@@ -1,12 +1,11 @@
 //! What the steps of a run share.
 
-use quorate_resolve::Problems;
-
-use crate::{
+use quorate_judge::{
     decide::{ApplyOutcome, facts::Progress},
+    observed::HeadSnapshot,
     status,
-    store::HeadSnapshot,
 };
+use quorate_resolve::Problems;
 
 /// The result of a run.
 pub(super) struct Run {

@@ -1,17 +1,15 @@
 //! The errors of a run, their categories in metrics and their conditions.
 
+use quorate_client::ApiError;
 use quorate_coordination::quorum::OpenError;
 use quorate_crds::DistributedConfig;
-use quorate_telemetry::Category;
-
-use crate::{
+use quorate_judge::{
     Reason,
-    agreement::AgreementError,
-    api::ApiError,
-    apply::ApplyError,
-    observe::ReadError,
     status::{self, ConditionSet},
 };
+use quorate_telemetry::Category;
+
+use crate::{agreement::AgreementError, apply::ApplyError, observe::ReadError};
 
 /// Why a run failed.
 #[derive(Debug, thiserror::Error)]

@@ -7,17 +7,22 @@
 use std::{collections::BTreeSet, convert::Infallible, pin::pin, time::Duration};
 
 use futures::future::join_all;
+use quorate_client::ApiError;
 use quorate_crds::DistributedConfig;
+use quorate_judge::{
+    Key,
+    decide::{facts::Times, is_urgent},
+    observed::{SourceContent, config_ref},
+};
 use quorate_resolve::SourceRef;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::first_assessments;
 use crate::{
-    Key, Operator,
-    api::{ApiError, scopes},
-    decide::{facts::Times, is_urgent},
+    Operator,
+    api::scopes,
     observe::{self, ListedHeads, Scope, Versions},
-    store::{Priority, SourceContent, config_ref},
+    store::Priority,
 };
 
 /// A leader with fewer configs reads them by name, since each list goes through all Secrets.

@@ -5,21 +5,24 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_crds::{DistributedConfig, Gate, RollbackCause};
-use tokio::time::timeout;
-
-use super::gates::{concerned, subject};
-use crate::{
-    Key, Operator,
+use quorate_judge::{
+    Key,
     decide::{
         delivery::replace::{Ending, victims_to_evict},
         facts::rollout_of,
         pods::{Victims, restarted},
         verdict::{implied_gates::with_implied, offers},
     },
-    gates::{Check, GateError, Pods, Readings},
-    observe::pods,
+    observed::{GateError, HeadSnapshot, Pod, WorkloadsUnknown, health::Recheck},
     status::PodEnding,
-    store::{HeadSnapshot, Pod, WorkloadsUnknown, health::Recheck},
+};
+use tokio::time::timeout;
+
+use super::gates::{concerned, subject};
+use crate::{
+    Operator,
+    gates::{Check, Pods, Readings},
+    observe::pods,
     workloads::stuck::evict,
 };
 

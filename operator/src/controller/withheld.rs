@@ -5,16 +5,15 @@ use std::time::Duration;
 use jiff::Timestamp;
 use kube::{Resource, api::PostParams, core::Request};
 use quorate_crds::DistributedConfig;
+use quorate_judge::{Key, observed::WithheldReason, status};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::RunError;
 use crate::{
-    Key, Operator,
+    Operator,
     api::call,
     observe::{ReadError, configs},
-    status,
-    store::WithheldReason,
 };
 
 /// The delay while the watch has not shown the newest version of the config.

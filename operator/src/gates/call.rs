@@ -7,8 +7,8 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
 use hyper_rustls::HttpsConnector;
 use hyper_util::client::legacy::Client;
+use quorate_judge::observed::GateError;
 
-use super::GateError;
 use crate::egress::{Connector, describe_failure};
 
 /// The size limit for a response that is kept in memory.

@@ -8,13 +8,13 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, Client, Resource};
 use quorate_client::timed;
 use quorate_crds::Gate;
+use quorate_judge::observed::GateError;
 use rustls::{
     RootCertStore,
     pki_types::{CertificateDer, pem::PemObject},
 };
 use serde::de::DeserializeOwned;
 
-use super::GateError;
 use crate::api::CALL_LIMIT;
 
 /// How the operator and a gate's server recognize each other.

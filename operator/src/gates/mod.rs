@@ -23,6 +23,7 @@ use http::{
 use hyper_rustls::{FixedServerNameResolver, HttpsConnectorBuilder};
 use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 use quorate_crds::Gate;
+use quorate_judge::observed::{GateError, GateResult};
 use rustls::{
     ClientConfig, RootCertStore,
     client::WebPkiServerVerifier,
@@ -38,7 +39,6 @@ use crate::egress::{Allowlist, Connector, ProxyConnector};
 
 pub use metrics::Readings;
 pub use pods::{Pods, Subject};
-pub use quorate_judge::observed::{Endpoints, GateError, GateResult};
 
 /// The default time limit for a response.
 const TIMEOUT: Duration = Duration::from_secs(5);

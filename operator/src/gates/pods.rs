@@ -9,13 +9,11 @@ use futures::future::try_join_all;
 use http::{Request, StatusCode, Uri};
 use http_body_util::Full;
 use quorate_crds::{HttpGate, Scheme, TcpGate};
+use quorate_judge::observed::{Endpoints, GateError, GateResult};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tower::ServiceExt;
 
-use super::{
-    Endpoints, GateError, GateResult,
-    call::{Caller, get, unexpected, without_parameters},
-};
+use super::call::{Caller, get, unexpected, without_parameters};
 use crate::egress::{Connector, describe_failure};
 
 /// How many pods one check asks at the same time.

@@ -5,10 +5,11 @@ use http_body_util::Full;
 use hyper::body::Bytes;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_crds::PrometheusGate;
+use quorate_judge::observed::{GateError, GateResult};
 use serde_json::Value;
 
 use super::{
-    GateError, GateResult, Pods, Subject,
+    Pods, Subject,
     call::{Caller, unexpected, without_parameters},
 };
 

@@ -2,6 +2,7 @@ use super::prometheus::check_bounds;
 use super::*;
 use http::Request;
 use quorate_crds::PrometheusGate;
+use quorate_judge::observed::Endpoints;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use serde_json::{Value, json};

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::Key;
+use quorate_judge::Key;
 
 /// The most weight of a namespace's Leases with claims: about 2,000 usual ones.
 pub(super) const MAX_WEIGHT: usize = 8 << 20;

@@ -15,7 +15,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, api::ListParams};
-use quorate_client::{Raw, error_chain, list};
+use quorate_client::{ApiError, Raw, error_chain, list};
 use quorate_coordination::{
     KubeNamespace, Lock, LockError, LockState, Session, Version,
     lock::{DEFAULT_TTL, FreeLease, Heartbeat},
@@ -24,10 +24,7 @@ use quorate_crds::names;
 use tokio::{task::JoinSet, time::Instant};
 
 use super::{parse, silence::SILENT_TTLS, version_of};
-use crate::{
-    Operator,
-    api::{ApiError, call},
-};
+use crate::{Operator, api::call};
 
 /// How long a Lease must be unchanged. It is far longer than a request can be on its way, so no
 /// delayed creation brings a deleted Lease back.

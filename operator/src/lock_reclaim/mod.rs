@@ -28,12 +28,13 @@ use k8s_openapi::api::{
     core::v1::{Node, Pod},
 };
 use kube::{Api, Client, ResourceExt, api::ListParams, runtime::watcher::Event};
-use quorate_client::{Raw, error_chain, watch};
+use quorate_client::{Raw, error_chain, found, watch};
 use quorate_coordination::{
     KubeNamespace, KubeState, Lock, LockState, Session,
     lock::{Claim, DEFAULT_TTL, FreeLease, LockError},
 };
 use quorate_crds::names;
+use quorate_judge::Key;
 use quorate_telemetry::Category;
 use tokio::{
     sync::mpsc,
@@ -48,8 +49,8 @@ use self::{
     silence::Silence,
 };
 use crate::{
-    Key, NamespaceLimit, Operator,
-    api::{call, found, in_scope, scopes},
+    NamespaceLimit, Operator,
+    api::{call, in_scope, scopes},
 };
 use pod_reads::PodReads;
 

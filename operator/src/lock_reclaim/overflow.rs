@@ -6,9 +6,8 @@ use std::{
     time::Duration,
 };
 
+use quorate_judge::Key;
 use tokio::time::Instant;
-
-use crate::Key;
 
 /// The most locks of a namespace that are counted.
 const MOST_COUNTED: usize = 16_384;

@@ -8,13 +8,12 @@ use std::collections::BTreeSet;
 use futures::{StreamExt, stream};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
+use quorate_client::found;
+use quorate_judge::Key;
 use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
 use super::{ATTEMPTS, RETRY};
-use crate::{
-    Key,
-    api::{call, found, get_raw},
-};
+use crate::api::{call, get_raw};
 
 /// The most pods that are read at the same time.
 const MAX_CONCURRENT: usize = 16;

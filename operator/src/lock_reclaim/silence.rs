@@ -3,9 +3,8 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use quorate_coordination::{LockState, lock::Heartbeat};
+use quorate_judge::Key;
 use tokio::time::Instant;
-
-use crate::Key;
 
 /// The silence after which a holder is removed, in TTLs. Clients that wait do it after one.
 pub(super) const SILENT_TTLS: u32 = 2;

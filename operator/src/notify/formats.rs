@@ -1,9 +1,8 @@
 //! Writes a notice in the format of the tool that its address belongs to. Pure.
 
 use http::Uri;
+use quorate_judge::status::Notice;
 use serde_json::{Value, json};
-
-use crate::status::Notice;
 
 /// What a webhook expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

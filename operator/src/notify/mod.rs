@@ -11,13 +11,14 @@ use std::{convert::Infallible, fmt, str::FromStr, time::Duration};
 
 use http::{Request, Uri, header};
 use http_body_util::Full;
+use quorate_judge::status::Notice;
 use tokio::{
     sync::{Mutex, mpsc},
     time::{sleep, timeout},
 };
 
 use self::formats::Format;
-use crate::{egress::describe_failure, gates::GateClient, status::Notice};
+use crate::{egress::describe_failure, gates::GateClient};
 
 /// The most notices that wait. Further ones are dropped, and stay in the events.
 const MAX_WAITING: usize = 256;

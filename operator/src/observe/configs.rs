@@ -1,16 +1,19 @@
 //! Takes configs into the store, as far as they are readable and within their namespace's budget.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
-use quorate_client::{MAX_OBJECT_WEIGHT, Raw, Unreadable};
+use quorate_client::{ApiError, MAX_OBJECT_WEIGHT, Raw, Unreadable, found};
 use quorate_crds::{DistributedConfig, DistributedConfigSpec, unknown_field};
+use quorate_judge::{
+    Key,
+    observed::{Withheld, WithheldReason},
+};
 use quorate_telemetry::Category;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use crate::{
-    Key, Operator,
-    api::{ApiError, call, found, get_raw},
-    store::{Withheld, WithheldReason},
+    Operator,
+    api::{call, get_raw},
 };
 
 /// Records a created or changed config. One that there is no room for is not even parsed.

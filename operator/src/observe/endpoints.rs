@@ -2,10 +2,10 @@
 
 use kube::api::ObjectMeta;
 use quorate_injection::protection::metrics::{self, SIDECAR_PORT};
+use quorate_judge::observed::Endpoints;
 use serde::Deserialize;
 
 use super::volumes::PodSpec;
-use crate::gates::Endpoints;
 
 /// The annotation with the command.
 const COMMAND: &str = "quorate.io/gate-command";

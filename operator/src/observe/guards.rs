@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::{
+use quorate_judge::{
     Key,
     decide::delivery::halt,
-    store::{HeadSnapshot, Store, protections::Guard},
+    observed::{HeadSnapshot, protections::Guard},
 };
+
+use crate::store::Store;
 
 /// The guards of the Deployments that can stay at their first new pods, by their names.
 pub(super) fn of(store: &Store, config: &Key) -> BTreeMap<String, Guard> {

@@ -2,12 +2,13 @@
 
 use kube::{Client, ResourceExt};
 use quorate_crds::{Cause, DistributedConfig, RolloutControl};
+use quorate_judge::{
+    Key,
+    observed::{HeadSnapshot, Log, ObservedCandidate, ObservedHead},
+};
 
 use super::{ReadError, logs, pods};
-use crate::{
-    Key, revisions,
-    store::{HeadSnapshot, Log, ObservedCandidate, ObservedHead, Store},
-};
+use crate::{revisions, store::Store};
 
 /// How far above all other known revisions a revision reported by a pod may be. A higher one is
 /// ignored.

@@ -15,12 +15,14 @@ use k8s_openapi::{
 use kube::api::ObjectMeta;
 use quorate_crds::head::hex;
 use quorate_injection::protection::bake::{STATUS_DELAY, seconds_to_fail};
+use quorate_judge::observed::health::{
+    Exit, ExitCause, Incident, Lifetime, PodHealth, Probes, Readiness,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::volumes::PodSpec;
-use crate::store::health::{Exit, ExitCause, Incident, Lifetime, PodHealth, Probes, Readiness};
 
 /// How the names of injected containers begin. They are not the application.
 const INJECTED: &str = "quorate-";

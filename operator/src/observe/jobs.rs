@@ -3,16 +3,17 @@
 
 use jiff::Timestamp;
 use kube::{Client, ResourceExt, api::ListParams};
+use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, JOB_LABEL, names};
 use quorate_injection::LABEL;
+use quorate_judge::{
+    Key,
+    decide::facts::Times,
+    observed::{HeadSnapshot, health::Lifetime, jobs::JobPod},
+};
 
 use super::{health, pods};
-use crate::{
-    Key,
-    api::{ApiError, call},
-    decide::facts::Times,
-    store::{HeadSnapshot, Store, health::Lifetime, jobs::JobPod},
-};
+use crate::{api::call, store::Store};
 
 /// The most pods of Jobs that are kept for a config. The newest are kept.
 const MAX_PODS: usize = 256;

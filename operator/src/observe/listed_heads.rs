@@ -5,15 +5,17 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, api::ListParams, core::PartialObjectMeta};
-use quorate_client::Raw;
+use quorate_client::{ApiError, Raw};
 use quorate_crds::{DistributedConfig, names};
+use quorate_judge::{
+    Key,
+    observed::{HeadSnapshot, Log, ObservedCandidate, ObservedHead},
+};
 
 use super::{Scope, head::snapshot_of, versions::Versions};
 use crate::{
-    Key,
-    api::ApiError,
     revisions::{self, is_owned},
-    store::{HeadSnapshot, Log, ObservedCandidate, ObservedHead, Store},
+    store::Store,
 };
 
 /// The lists go through all Secrets, which pays if at least one in so many configs needs them.

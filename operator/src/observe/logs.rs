@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 
 use futures::future::try_join_all;
 use kube::Client;
+use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, head::Head};
-
-use crate::{
+use quorate_judge::{
     Key,
-    api::ApiError,
-    revisions::log,
-    store::{HeadSnapshot, Log, ObservedHead, Store},
+    observed::{HeadSnapshot, Log, ObservedHead},
 };
+
+use crate::{revisions::log, store::Store};
 
 /// From this many configs that wait for their logs, one list serves them all.
 const SHARED_FROM: usize = 8;

@@ -27,9 +27,8 @@ mod volumes;
 pub mod watches;
 mod workload_pods;
 
+use quorate_client::ApiError;
 use quorate_resolve::SourceRef;
-
-use crate::api::ApiError;
 
 pub(crate) use self::{
     listed_heads::ListedHeads,

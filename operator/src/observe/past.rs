@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, GateStatus, RestartStatus, Strategy};
-
-use super::pinned;
-use crate::{
+use quorate_judge::{
     decide::{
         facts::{EvictedPod, proofs, rollout_of},
         pods::History,
     },
-    store::{GateState, HeadSnapshot, ObservedWorkload, Pod, ReplicaReport},
+    observed::{GateState, HeadSnapshot, ObservedWorkload, Pod, ReplicaReport},
 };
+
+use super::pinned;
 
 /// Completes a pod that follows the head.
 pub(super) fn add(

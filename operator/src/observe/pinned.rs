@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use kube::{ResourceExt, api::ObjectMeta};
 use quorate_crds::names;
+use quorate_judge::{
+    decide::{facts::PinnedPod, pods::plain},
+    observed::{HeadSnapshot, ObservedWorkload, Pod, health::Origin, plain_pods::PlainPods},
+};
 
 use super::pods::PodObject;
-use crate::{
-    decide::{facts::PinnedPod, pods::plain},
-    store::{HeadSnapshot, ObservedWorkload, Pod, health::Origin, plain_pods::PlainPods},
-};
 
 /// The origin of a pod, for the config with this pin annotation.
 pub(super) fn origin(pod: &PodObject, pin: &str) -> Origin {

@@ -5,16 +5,17 @@ use std::{borrow::Cow, collections::BTreeMap};
 use jiff::Timestamp;
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, Rollout, names};
+use quorate_judge::{
+    Key,
+    decide::facts::rollout_of,
+    observed::{Pod, ReplicaReport, health::Lifetime},
+};
 
 use super::{
     health, pinned,
     pods::{PodObject, read_pod},
 };
-use crate::{
-    Key,
-    decide::facts::rollout_of,
-    store::{Pod, ReplicaReport, Store, health::Lifetime},
-};
+use crate::store::Store;
 
 /// Reads the pods of one list, whether a selector or their reports have led to them.
 pub(super) struct PodReader<'a> {

@@ -12,11 +12,24 @@ use kube::{
     api::{ApiResource, ListParams, Object},
     core::Selector,
 };
-use quorate_client::Raw;
+use quorate_client::{ApiError, Raw};
 use quorate_coordination::Lamport;
 use quorate_crds::{
     ActiveRollout, ConfigReplica, DistributedConfig, Phase, Placement, RestartState, RollbackCause,
     Rollout, RolloutControl, Step, names,
+};
+use quorate_judge::{
+    Key,
+    decide::{
+        delivery::pin,
+        facts::{ProtectedFacts, RestartOutcome, RolloutInputs, Times, Verdict, rollout_of},
+        interpret,
+        verdict::good,
+    },
+    observed::{
+        Assessment, Checks, Delivery, HeadSnapshot, ObservedCandidate, ObservedHead, Pod,
+        health::Lifetime, target_of,
+    },
 };
 use tokio::time::Instant;
 
@@ -31,20 +44,10 @@ use super::{
     workload_pods,
 };
 use crate::{
-    Key,
-    api::{ApiError, call},
-    decide::{
-        delivery::pin,
-        facts::{ProtectedFacts, RestartOutcome, RolloutInputs, Times, Verdict, rollout_of},
-        interpret,
-        verdict::good,
-    },
+    api::call,
     store::{
-        Assessment, Checks, Delivery, HeadSnapshot, ObservedCandidate, ObservedHead, Pod,
         StepState, Store, VolumePod,
-        health::Lifetime,
         protections::{Turn, is_generated},
-        target_of,
     },
 };
 

@@ -4,14 +4,14 @@
 use jiff::Timestamp;
 use k8s_openapi::api::{batch::v1::Job, core::v1::Secret};
 use kube::{Api, Client, Resource, api::ListParams, core::PartialObjectMeta};
+use quorate_judge::{
+    decide::sources::releases::{Releases, Step, StepStage},
+    observed::{Deployer, Writer, protections::HelmRevision},
+};
 use quorate_resolve::workload::is_name;
 use serde_json::Value;
 
-use crate::{
-    api::call,
-    decide::sources::releases::{Releases, Step, StepStage},
-    store::{Deployer, Writer, protections::HelmRevision},
-};
+use crate::api::call;
 
 /// The most revisions of a release that are kept, and the most hooks. The newest count.
 const MAX_STEPS: usize = 32;

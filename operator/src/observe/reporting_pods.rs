@@ -4,17 +4,15 @@
 use std::collections::BTreeSet;
 
 use futures::{StreamExt, TryStreamExt, stream};
+use quorate_client::ApiError;
+use quorate_judge::{Key, observed::Pod};
 
 use kube::{Client, api::ListParams};
 use quorate_crds::DistributedConfig;
 use tokio::time::Instant;
 
 use super::{pod_reader::PodReader, pods};
-use crate::{
-    Key,
-    api::{ApiError, call},
-    store::{Pod, Store},
-};
+use crate::{api::call, store::Store};
 
 const LIVING: &str = "status.phase!=Succeeded,status.phase!=Failed";
 

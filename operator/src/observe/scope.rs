@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use kube::{Resource, api::ListParams, core::NamespaceResourceScope};
-use quorate_client::Raw;
+use quorate_client::{ApiError, Raw};
 use quorate_crds::DistributedConfig;
 
 use crate::{
     Operator,
-    api::{ApiError, CALL_LIMIT, in_scope},
+    api::{CALL_LIMIT, in_scope},
 };
 
 /// A served namespace, or all.
@@ -27,7 +27,7 @@ impl Scope<'_> {
     pub fn configs(self) -> Vec<Arc<DistributedConfig>> {
         let mut configs = self.operator.store.configs();
         configs.retain(|of| self.covers(of.metadata.namespace.as_deref().unwrap_or_default()));
-        configs.sort_by_cached_key(|config| crate::Key::of(&**config));
+        configs.sort_by_cached_key(|config| quorate_judge::Key::of(&**config));
         configs
     }
 

@@ -8,8 +8,12 @@ use std::{
 use futures::future::try_join_all;
 use k8s_openapi::{ByteString, api::core::v1::ConfigMap};
 use kube::{Api, api::ListParams, core::PartialObjectMeta, runtime::watcher::Event};
-use quorate_client::{Raw, list_patiently};
+use quorate_client::{ApiError, Raw, found, list_patiently};
 use quorate_crds::DistributedConfig;
+use quorate_judge::{
+    Key,
+    observed::{Member, Members, Size, SourceChange, key_of},
+};
 use quorate_resolve::{
     Keys, Problem, ProblemKind, Problems, SourceKind, SourceRef,
     files_from::{ALL_NAMES, Labelled, Labels, Selection, selections},
@@ -18,9 +22,9 @@ use serde::Deserialize;
 
 use super::{ReadError, sources::Consistency};
 use crate::{
-    Key, Operator,
-    api::{ApiError, CALL_LIMIT, call, found, get_raw, in_scope, scopes},
-    store::{Member, Members, Outdated, Size, SourceChange, Store, key_of},
+    Operator,
+    api::{CALL_LIMIT, call, get_raw, in_scope, scopes},
+    store::{Outdated, Store},
 };
 
 /// The most ConfigMaps that are fetched at the same time.

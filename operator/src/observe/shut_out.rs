@@ -3,15 +3,13 @@
 
 use jiff::Timestamp;
 use kube::{Client, api::ListParams};
+use quorate_client::ApiError;
 use quorate_crds::DistributedConfig;
+use quorate_judge::Key;
 use tokio::time::Instant;
 
 use super::{health::waiting, pods};
-use crate::{
-    Key,
-    api::{ApiError, call},
-    store::Store,
-};
+use crate::{api::call, store::Store};
 
 /// Whether to look for such pods. None is overdue just after a publication.
 pub(super) fn may_exist(store: &Store, config: &DistributedConfig) -> bool {

@@ -5,7 +5,14 @@ use std::{collections::BTreeSet, sync::Arc};
 use futures::{StreamExt, TryStreamExt, stream};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Api, Client, ResourceExt};
+use quorate_client::{ApiError, found};
 use quorate_crds::{DistributedConfig, head::Head, names};
+use quorate_judge::{
+    Key,
+    observed::{
+        Published, SourceChange, SourceContent, SourceSnapshot, SourceWrite, key_of, watched,
+    },
+};
 use quorate_resolve::{
     Keys, SourceKind, SourceRef, required,
     shared::{self, Publication},
@@ -13,12 +20,9 @@ use quorate_resolve::{
 
 use super::{ReadError, configs, selected};
 use crate::{
-    Key, Operator,
-    api::{ApiError, call, found},
-    store::{
-        MAX_RUNS_OF_NAMESPACE, Published, SourceChange, SourceContent, SourceSnapshot, SourceWrite,
-        is_same_spec, key_of, watched,
-    },
+    Operator,
+    api::call,
+    store::{MAX_RUNS_OF_NAMESPACE, is_same_spec},
 };
 
 /// The most sources of a config that are fetched at the same time.

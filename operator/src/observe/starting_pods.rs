@@ -9,18 +9,21 @@ use kube::{api::ListParams, runtime::watcher::Event};
 use quorate_client::Raw;
 use quorate_crds::DistributedConfig;
 use quorate_injection::LABEL;
+use quorate_judge::{
+    Key,
+    decide::facts::WaitingPod,
+    observed::{HeadSnapshot, health::PodTemplate},
+};
 
 use super::{
     health::waiting::{self, PATIENCE},
     pods::{self, PodObject},
 };
 use crate::{
-    Key, Operator,
+    Operator,
     api::scopes,
-    decide::facts::WaitingPod,
     store::{
-        HeadSnapshot, Store,
-        health::PodTemplate,
+        Store,
         starting_pods::{Admission, StartingPod},
     },
 };

@@ -7,16 +7,15 @@ use kube::{
     api::{ListParams, ObjectMeta},
     core::PartialObjectMeta,
 };
-use quorate_client::Raw;
+use quorate_client::{ApiError, Raw};
 use quorate_crds::names;
+use quorate_judge::{
+    Key,
+    observed::{Version, key_of},
+};
 use quorate_resolve::{SourceKind, SourceRef};
 
 use super::Scope;
-use crate::{
-    Key,
-    api::ApiError,
-    store::{Version, key_of},
-};
 
 /// The versions of the objects that configs use.
 #[derive(Default)]

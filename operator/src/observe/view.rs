@@ -3,7 +3,12 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use quorate_client::ApiError;
 use quorate_crds::{Cause, DistributedConfig, HeadMetadata};
+use quorate_judge::{
+    Key,
+    observed::{HeadSnapshot, ObservedHead, SourceSnapshot},
+};
 use quorate_resolve::SourceRef;
 
 use super::{
@@ -11,11 +16,7 @@ use super::{
     head::read_head,
     sources::{Consistency, read_sources},
 };
-use crate::{
-    Key, Operator,
-    api::ApiError,
-    store::{HeadSnapshot, ObservedHead, SourceSnapshot, has_same_intent},
-};
+use crate::{Operator, store::has_same_intent};
 
 /// What a run acts on, besides its config.
 pub struct View {

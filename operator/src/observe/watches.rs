@@ -19,17 +19,20 @@ use kube::{
     core::{NamespaceResourceScope, PartialObjectMeta, PartialObjectMetaExt},
     runtime::watcher::{self, Event},
 };
-use quorate_client::Raw;
+use quorate_client::{Raw, describe};
 use quorate_crds::{Acceptor, ConfigReplica, DistributedConfig, names};
+use quorate_judge::{
+    Key,
+    observed::{Reload, ReplicaReport},
+};
 use quorate_resolve::{SourceKind, SourceRef};
 use quorate_telemetry::Category;
 use serde::Deserialize;
 
 use super::{configs, selected};
 use crate::{
-    Key, Operator,
-    api::{describe, in_scope, scopes},
-    store::{Reload, ReplicaReport},
+    Operator,
+    api::{in_scope, scopes},
 };
 
 /// The lists that a decision requires: configs, ConfigMaps, Secrets and ConfigReplicas.

@@ -9,8 +9,9 @@ use kube::{
     api::ListParams,
     runtime::watcher::{Error, Event},
 };
-use quorate_client::Raw;
+use quorate_client::{ApiError, Raw};
 use quorate_crds::names;
+use quorate_judge::{Key, observed::Pod};
 use tokio::time::Instant;
 
 use super::{
@@ -18,9 +19,8 @@ use super::{
     pods::{self, PodObject},
 };
 use crate::{
-    Key,
-    api::{ApiError, call},
-    store::{Pod, Store, pod_watch::PodWatch},
+    api::call,
+    store::{Store, pod_watch::PodWatch},
 };
 
 /// The longest pause before a watch that the API server has closed goes on.

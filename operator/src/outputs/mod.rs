@@ -8,14 +8,12 @@ mod object;
 use std::time::Duration;
 
 use quorate_crds::{DistributedConfig, Output, OutputStatus, head::Bundle};
+use quorate_judge::observed::{Delivery, ObservedHead, OutputPass, outputs::source_of};
 use quorate_telemetry::Category;
 use tokio::time::Instant;
 
 use self::object::{OutputError, Target};
-use crate::{
-    Operator, revisions,
-    store::{Delivery, OUTPUT_INTERVAL, ObservedHead, OutputPass, outputs::source_of},
-};
+use crate::{Operator, revisions, store::OUTPUT_INTERVAL};
 
 /// How often outputs are checked without an event.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(300);

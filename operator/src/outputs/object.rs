@@ -8,6 +8,7 @@ use kube::{
     Api, Client, ResourceExt,
     api::{ApiResource, DeleteParams, DynamicObject, PostParams, Preconditions},
 };
+use quorate_client::{ApiError, found};
 use quorate_crds::{
     DistributedConfig, Output, OutputKind,
     head::{Bundle, owner},
@@ -16,10 +17,7 @@ use quorate_crds::{
 use quorate_resolve::output::{ContentError, keys};
 use serde_json::{Value, json};
 
-use crate::{
-    api::{ApiError, call, found},
-    revisions::is_owned,
-};
+use crate::{api::call, revisions::is_owned};
 
 /// Why an output is not as the spec says.
 #[derive(Debug, thiserror::Error)]

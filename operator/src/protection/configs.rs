@@ -10,18 +10,20 @@ use kube::{
     Api, ResourceExt,
     api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions},
 };
+use quorate_client::{ApiError, found};
 use quorate_crds::{DistributedConfig, ProtectedWorkload, WorkloadKind, WorkloadRef, names};
 use quorate_injection::protection::Level;
+use quorate_judge::{
+    Key,
+    observed::{Template, TemplateKind},
+    status::workload_event,
+};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::{withdrawal::withdraw, workload::Workload};
 use crate::{
-    Key, Operator,
-    api::{ApiError, call, found},
-    apply::write_event,
-    status::workload_event,
-    store::{Template, TemplateKind, protections::is_generated},
+    Operator, api::call, apply::write_event, store::protections::is_generated,
     workloads::template::digest_of_settings,
 };
 

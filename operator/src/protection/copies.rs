@@ -16,7 +16,9 @@ use kube::{
     Api, Client, Resource, ResourceExt,
     api::{DeleteParams, ObjectMeta, PostParams},
 };
+use quorate_client::{ApiError, found};
 use quorate_crds::names;
+use quorate_judge::observed::{COPY_INFIX, TemplateKind, TemplateVersion};
 use quorate_resolve::{
     Keys,
     workload::{Source, copies, is_binary_data},
@@ -24,10 +26,7 @@ use quorate_resolve::{
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::record::{self, Record};
-use crate::{
-    api::{ApiError, call, found},
-    store::{TemplateKind, TemplateVersion, protections::COPY_INFIX},
-};
+use crate::api::call;
 
 /// The most copies that are read or written at the same time.
 const CALLS: usize = 8;

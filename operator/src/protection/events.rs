@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ObjectReference;
+use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, head::Head};
+use quorate_judge::{Key, status};
 use quorate_resolve::workload::copies;
 
-use crate::{
-    Key, Operator, api::ApiError, apply::emit_events, observe::fetch, revisions::log, status,
-};
+use crate::{Operator, apply::emit_events, observe::fetch, revisions::log};
 
 /// Emits a warning on each source that differed in the revision which was just rolled back.
 pub async fn tell_sources(

@@ -6,22 +6,23 @@
 use std::{sync::Arc, time::Duration};
 
 use jiff::Timestamp;
+use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, ProtectedWorkload, RestartState, WorkloadKind, head::Head};
-use tokio::time::Instant;
-
-use super::{refusal, workload};
-use crate::{
-    Key, Operator,
-    api::ApiError,
+use quorate_judge::{
+    Key,
     decide::{
         facts::{Arrival, Phase, Timeline, Times, proofs, rollout_of},
         verdict::returns,
     },
+    observed::{Availability, ObservedWorkload, Pod, Template, TemplateKind, health::Origin},
+};
+use tokio::time::Instant;
+
+use super::{refusal, workload};
+use crate::{
+    Operator,
     observe::pods,
-    store::{
-        Availability, ObservedWorkload, Pod, Store, Template, TemplateKind, health::Origin,
-        protections::Protection,
-    },
+    store::{Store, protections::Protection},
 };
 
 /// How often pods are judged without an event: while they are tried, while they are observed, and

@@ -1,18 +1,15 @@
-//! Gathers what [`crate::decide::sources`] needs, and remembers since when each source waits.
+//! Gathers what [`quorate_judge::decide::sources`] needs, and remembers since when each source waits.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use kube::ResourceExt;
+use quorate_client::ApiError;
 use quorate_crds::{
     DistributedConfig, RolloutState, WorkloadRef,
     head::{Bundle, Head},
 };
-use quorate_resolve::workload::{Content, Source};
-
-use super::{record, restored};
-use crate::{
-    Key, Operator,
-    api::ApiError,
+use quorate_judge::{
+    Key,
     decide::{
         delivery::{first_copies::has_no_way_back, halt},
         facts::{RolloutInputs, proofs},
@@ -25,14 +22,16 @@ use crate::{
             releases::Moment,
         },
     },
-    observe::releases::Reader,
-    revisions,
-    store::{
+    observed::{
         HeadSnapshot, ObservedHead, ObservedWorkload, SourceSnapshot, Writer,
         peers::{Outcome, Peer, Stance},
         protections::Lack,
     },
 };
+use quorate_resolve::workload::{Content, Source};
+
+use super::{record, restored};
+use crate::{Operator, observe::releases::Reader, revisions};
 
 /// The most bytes of a content that is kept between runs.
 const MAX_CACHED: usize = 64 << 10;
@@ -250,8 +249,9 @@ impl Holder<'_> {
 
     /// A wait for another workload ends with the deadline, which this meets to within a tenth.
     fn patience(&self) -> Duration {
-        let deadline =
-            Duration::from(crate::decide::rollout_of(&self.config.spec).progress_deadline());
+        let deadline = Duration::from(
+            quorate_judge::decide::rollout_of(&self.config.spec).progress_deadline(),
+        );
         (deadline / 10).clamp(SHORTEST_RECHECK, LONGEST_RECHECK)
     }
 

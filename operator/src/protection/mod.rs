@@ -24,7 +24,7 @@ mod workload;
 use std::time::Duration;
 
 use quorate_crds::DistributedConfig;
-pub(crate) use quorate_injection::protection::pacing;
+use quorate_judge::{Key, Reason, observed::ShownVerdict};
 
 pub use self::{
     follow::{interval, observe, watch_pods},
@@ -36,11 +36,7 @@ pub use self::{
     verdict::admit_status,
     withdrawal::withdraw_from_all,
 };
-use crate::{
-    Key, Operator, Reason,
-    api::retry_delay,
-    store::{ShownVerdict, Store},
-};
+use crate::{Operator, api::retry_delay, store::Store};
 
 /// The delay after a verdict could not be written.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);

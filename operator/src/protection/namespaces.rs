@@ -7,15 +7,12 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::{
     Api, Client, ResourceExt, api::ListParams, core::PartialObjectMeta, runtime::watcher::Event,
 };
-use quorate_client::{Raw, error_chain};
+use quorate_client::{ApiError, Raw, error_chain};
 use quorate_crds::names;
 use quorate_injection::protection::Level;
 use serde_json::Value;
 
-use crate::{
-    api::{ApiError, call},
-    store::Protections,
-};
+use crate::{api::call, store::Protections};
 
 /// How often named namespaces are read, and the longest delay before a broken watch is retried.
 const INTERVAL: Duration = Duration::from_secs(30);

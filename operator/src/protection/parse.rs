@@ -5,22 +5,21 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use quorate_client::Raw;
 use quorate_crds::{WorkloadKind, WorkloadRef, head::hex, names};
-use quorate_injection::protection::{Settings, shares_a_volume};
+use quorate_injection::protection::{
+    Settings,
+    pacing::{self, MANAGER},
+    restart::RestartCost,
+    shares_a_volume,
+};
+use quorate_judge::observed::{
+    LastWrite, ObservedWorkload, TemplateId, TemplateKind, TemplateVersion, Tool,
+};
 use quorate_resolve::workload::{field_changes, main_changes, references, uses_within};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{
-    pacing::{self, MANAGER},
-    verdict,
-};
-use crate::{
-    observe::releases,
-    store::{
-        LastWrite, ObservedWorkload, RestartCost, TemplateId, TemplateKind, TemplateVersion, Tool,
-    },
-    workloads::template,
-};
+use super::verdict;
+use crate::{observe::releases, workloads::template};
 
 /// The most differences that are named of a version.
 const MAX_DIFFERENCES: usize = 8;

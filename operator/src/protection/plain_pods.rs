@@ -11,15 +11,15 @@ use kube::{
     api::{ApiResource, DynamicObject},
 };
 use quorate_crds::head::Head;
+use quorate_judge::{
+    decide::{pods::plain, sources::Hold},
+    observed::{Pod, plain_pods::PlainPods},
+    status::{Findings, LackingSource},
+};
 use quorate_resolve::workload::{Source, Use};
 
 use super::restored::Running;
-use crate::{
-    api::call,
-    decide::{pods::plain, sources::Hold},
-    status::{Findings, LackingSource},
-    store::{Pod, plain_pods::PlainPods},
-};
+use crate::api::call;
 
 impl Running<'_> {
     /// Brings the plain pods up to date. `is_blocked` says that the config publishes no change.

@@ -8,15 +8,14 @@ use kube::{
     api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
 };
 use quorate_crds::{ChangedSource, WorkloadRef};
+use quorate_judge::{
+    Key,
+    observed::{TemplateKind, peers::Outcome},
+};
 use quorate_resolve::workload::uses;
 use serde_json::Value;
 
-use crate::{
-    Key, Operator,
-    api::call,
-    store::{TemplateKind, peers::Outcome, protections::Readers},
-    workloads::resource,
-};
+use crate::{Operator, api::call, store::protections::Readers, workloads::resource};
 
 /// How long a list of readers is used, in seconds.
 const LIST_AGE: i64 = 240;

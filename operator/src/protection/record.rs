@@ -5,14 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Client, ResourceExt, api::ObjectMeta};
+use quorate_client::ApiError;
 use quorate_crds::{
     head::{Bundle, Head},
     names,
 };
+use quorate_judge::observed::TemplateVersion;
 use quorate_resolve::workload::{Content, Source, Use, View, origin};
 
 use super::copies::get;
-use crate::{api::ApiError, store::TemplateVersion};
 
 /// The content of a version, and how its pods get it.
 pub struct Record {

@@ -2,7 +2,21 @@
 
 use std::{sync::Arc, time::Duration};
 
+use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, RestartState, head::Head};
+use quorate_injection::protection::pacing;
+use quorate_judge::{
+    Key,
+    decide::{
+        delivery::stamp::Restart,
+        facts::{PinnedPod, RolloutInputs},
+        plan::{Earlier, Plan},
+        pods::plain::is_plain,
+        sources::choose::NewVersion,
+    },
+    observed::{HeadSnapshot, ObservedWorkload, TemplateKind, TemplateVersion},
+    status::PodEnding,
+};
 use quorate_resolve::workload::Content;
 use serde_json::json;
 
@@ -11,23 +25,15 @@ use super::{
     copies::{Copier, CopyError},
     events,
     follow::read_workload,
-    is_reported_as_failing, pacing,
+    is_reported_as_failing,
     record::{self, Layout, Record},
     workload::{Workload, if_unchanged},
 };
 use crate::{
-    Key, Operator,
-    api::{ApiError, retry_delay},
-    decide::{
-        delivery::stamp::Restart,
-        facts::{PinnedPod, RolloutInputs},
-        plan::{Earlier, Plan},
-        pods::plain::is_plain,
-        sources::choose::NewVersion,
-    },
+    Operator,
+    api::retry_delay,
     observe::pods,
-    status::PodEnding,
-    store::{HeadSnapshot, ObservedWorkload, TemplateKind, TemplateVersion, protections::Turn},
+    store::protections::Turn,
     workloads::{restart::explain, stuck},
 };
 

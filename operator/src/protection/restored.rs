@@ -2,17 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_client::ApiError;
 use quorate_crds::{ProtectedWorkload, head::Bundle};
+use quorate_judge::{
+    Key,
+    decide::{pods::Stage, rollout_of},
+    observed::{COPY_INFIX, ObservedWorkload, Pod, SourceSnapshot, TemplateVersion},
+};
 use quorate_resolve::workload::{Content, Source};
 
 use super::{Holder, record};
-use crate::{
-    Key, Operator,
-    api::ApiError,
-    decide::{pods::Stage, rollout_of},
-    observe::fetch,
-    store::{ObservedWorkload, Pod, SourceSnapshot, TemplateVersion, protections::COPY_INFIX},
-};
+use crate::{Operator, observe::fetch};
 
 /// The most sets of copies that are read.
 const MAX_SETS: usize = 4;

@@ -4,15 +4,15 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use k8s_openapi::api::core::v1::ResourceQuota;
 use kube::{Api, api::ListParams};
+use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, head::Head};
+use quorate_judge::{
+    Key,
+    observed::{HeadSnapshot, ObservedWorkload, TemplateKind, TemplateVersion},
+};
 
 use super::{copies::Copier, record};
-use crate::{
-    Key, Operator,
-    api::{ApiError, call},
-    revisions,
-    store::{HeadSnapshot, ObservedWorkload, TemplateKind, TemplateVersion},
-};
+use crate::{Operator, api::call, revisions};
 
 /// The objects of each kind that stay free for their owner, beside what one more change takes.
 const RESERVE: i64 = 2;

@@ -6,14 +6,15 @@
 //! So admission keeps it for the failed template, and drops it in the first write for another.
 
 use jiff::Timestamp;
+use quorate_client::ApiError;
 use quorate_crds::names::{ACCEPTED_CONDITION, FAILED_TEMPLATE};
+use quorate_judge::observed::ShownVerdict;
 use serde_json::{Value, json};
 
 use super::{
     parse::{identify, pod_template},
     workload::Workload,
 };
-use crate::{api::ApiError, store::ShownVerdict};
 
 const PROGRESSING: &str = "Progressing";
 const FAILURE: &str = "ProgressDeadlineExceeded";

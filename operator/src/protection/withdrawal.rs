@@ -10,18 +10,20 @@ use kube::{
     api::{DeleteParams, DynamicObject, ListParams},
     core::PartialObjectMeta,
 };
-use quorate_client::Cause;
+use quorate_client::{ApiError, Cause, found};
 use quorate_crds::{WorkloadKind, WorkloadRef, names};
+use quorate_injection::protection::{batch, pacing};
+use quorate_judge::{
+    Key, Reason,
+    observed::{ObservedWorkload, TemplateKind},
+    status::workload_event,
+};
 use tokio::time::{Instant, sleep};
 
-use super::{pacing, verdict, workload::Workload};
+use super::{verdict, workload::Workload};
 use crate::{
-    Key, Reason,
-    api::{ApiError, call, found, in_scope, scopes},
+    api::{call, in_scope, scopes},
     apply::write_event,
-    decide::delivery::batch,
-    status::workload_event,
-    store::{ObservedWorkload, TemplateKind},
     workloads::{resource, template},
 };
 

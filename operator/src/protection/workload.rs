@@ -7,15 +7,14 @@ use kube::{
     api::{DynamicObject, GetParams, ListParams, Patch, PatchParams},
     core::Request,
 };
+use quorate_client::{ApiError, found};
 use quorate_crds::WorkloadRef;
+use quorate_injection::protection::pacing;
+use quorate_judge::observed::{ObservedWorkload, TemplateKind, TemplateVersion};
 use serde_json::{Value, json};
 
-use super::{pacing, parse, record};
-use crate::{
-    api::{ApiError, call, found},
-    store::{ObservedWorkload, TemplateKind, TemplateVersion},
-    workloads::resource,
-};
+use super::{parse, record};
+use crate::{api::call, workloads::resource};
 
 /// The most versions of a template that are kept, those with pods and the newest first.
 const MAX_VERSIONS: usize = 32;

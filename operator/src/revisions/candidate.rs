@@ -2,19 +2,20 @@
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt, api::PostParams};
+use quorate_client::{ApiError, found};
 use quorate_crds::{
     DistributedConfig,
     head::{Bundle, Head},
     names,
 };
+use quorate_judge::{
+    Key,
+    decide::facts::decode_voters,
+    observed::{ObservedCandidate, Version},
+};
 
 use super::{is_owned, restored::is_restored};
-use crate::{
-    Key,
-    api::{ApiError, call, found},
-    decide::facts::decode_voters,
-    store::{ObservedCandidate, Version},
-};
+use crate::api::call;
 
 /// Reads and classifies the Secret with the candidate's name.
 ///

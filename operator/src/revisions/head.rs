@@ -4,22 +4,23 @@ use std::slice;
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt};
+use quorate_client::{ApiError, found};
 use quorate_crds::{
     DistributedConfig,
     head::{Bundle, Head},
     names,
+};
+use quorate_judge::{
+    Key,
+    decide::provenance_hash,
+    observed::{ObservedHead, PublishedHead, Version},
 };
 
 use super::{
     is_of_a_config, is_owned,
     restored::{adopt, is_restored},
 };
-use crate::{
-    Key,
-    api::{ApiError, call, found},
-    decide::provenance_hash,
-    store::{ObservedHead, PublishedHead, Version},
-};
+use crate::api::call;
 
 /// Reads and classifies the Secret with the head's name, and adopts one from a backup. Also returns
 /// the files of a valid head.

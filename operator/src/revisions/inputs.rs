@@ -5,7 +5,9 @@ use std::{collections::BTreeSet, slice, sync::Arc};
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt, api::PostParams};
+use quorate_client::{ApiError, found};
 use quorate_crds::{DistributedConfig, names};
+use quorate_judge::{Key, observed::HeadSnapshot};
 use quorate_resolve::inputs::StoredInputs;
 
 use super::{
@@ -13,9 +15,8 @@ use super::{
     restored::{adopt, is_restored},
 };
 use crate::{
-    Key,
-    api::{ApiError, call, found},
-    store::{HeadSnapshot, KnownInputs, Store},
+    api::call,
+    store::{KnownInputs, Store},
 };
 
 /// Why inputs could not be stored.

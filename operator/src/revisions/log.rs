@@ -8,17 +8,18 @@ use kube::{
     api::{ListParams, PostParams},
     core::PartialObjectMeta,
 };
+use quorate_client::{ApiError, found};
 use quorate_crds::{DistributedConfig, compat::annotation, head::Head, names};
+use quorate_judge::{
+    Key,
+    observed::{Log, LogEntry},
+};
 
 use super::{
     is_owned,
     restored::{adopt, is_restored},
 };
-use crate::{
-    Key,
-    api::{ApiError, CALL_LIMIT, call, found},
-    store::{Log, LogEntry},
-};
+use crate::api::{CALL_LIMIT, call};
 
 /// A longer annotation is not the operator's, and is not kept in memory.
 const MAX_TEXT_BYTES: usize = 1024;

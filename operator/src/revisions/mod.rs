@@ -15,9 +15,10 @@ use kube::{
     Api, Client, ResourceExt,
     api::{DeleteParams, Preconditions},
 };
+use quorate_client::ApiError;
 use quorate_crds::DistributedConfig;
 
-use crate::api::{ApiError, call};
+use crate::api::call;
 
 /// Whether the config owns the object.
 #[must_use]

@@ -7,13 +7,12 @@ use kube::{
     Api, Client, ResourceExt,
     api::{ObjectMeta, Patch, PatchParams},
 };
+use quorate_client::{ApiError, found};
 use quorate_crds::{DistributedConfig, head::owner, names};
+use quorate_judge::Key;
 use serde_json::json;
 
-use crate::{
-    Key,
-    api::{ApiError, call, found},
-};
+use crate::api::call;
 
 /// Whether the Secret has no owner, and was made for a config of this name. Check its type too,
 /// since that is what only the operator and those who restore may write.

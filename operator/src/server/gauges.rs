@@ -9,8 +9,7 @@ use prometheus_client::{
     metrics::{MetricType, gauge::ConstGauge},
 };
 use quorate_crds::DistributedConfig;
-
-use crate::Key;
+use quorate_judge::Key;
 
 /// The name and the help text of a gauge.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -12,9 +12,10 @@ mod workloads;
 use std::sync::Arc;
 
 use axum::{Router, extract::State, http::StatusCode, routing::get};
+use quorate_judge::Key;
 
 use self::readiness::Readiness;
-use crate::{Key, Operator};
+use crate::Operator;
 
 /// Builds the routes.
 pub fn routes(operator: Arc<Operator>) -> Router {

@@ -9,8 +9,7 @@ use prometheus_client::{
     metrics::{MetricType, gauge::ConstGauge},
 };
 use quorate_crds::DistributedConfig;
-
-use crate::{Key, Reason};
+use quorate_judge::{Key, Reason};
 
 /// A config's condition Ready.
 #[derive(Clone, Debug)]

@@ -9,8 +9,7 @@ use prometheus_client::{
     metrics::{MetricType, gauge::ConstGauge},
 };
 use quorate_crds::{CertificateStatus, DistributedConfig};
-
-use crate::Key;
+use quorate_judge::Key;
 
 /// A config, its waiting sources, its certificates, and the Secrets that its old pods lack.
 type Entry = (Key, Vec<String>, Vec<CertificateStatus>, Vec<String>);

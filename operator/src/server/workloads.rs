@@ -9,8 +9,7 @@ use prometheus_client::{
     metrics::{MetricType, gauge::ConstGauge},
 };
 use quorate_crds::{Account, ChangeOutcome, DistributedConfig, PodVersion, WorkloadState};
-
-use crate::Key;
+use quorate_judge::Key;
 
 type Labels = [(&'static str, String); 5];
 

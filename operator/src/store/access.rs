@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use quorate_judge::{Key, observed::AccessStatus};
 use tokio::time::Instant;
 
-use super::{AccessStatus, Store};
-use crate::Key;
+use super::Store;
 
 /// The delay between a change of a Role or RoleBinding and its check. It limits the rate of a fight
 /// with another controller.

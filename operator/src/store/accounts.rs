@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use quorate_crds::{Account, DistributedConfig};
+use quorate_judge::Key;
 
 use super::{ConfigEntry, Store};
-use crate::Key;
 
 impl Store {
     /// The last account of a config, by this operator or by the one before it.

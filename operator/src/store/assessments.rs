@@ -4,10 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
+use quorate_judge::Key;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::MAX_RUNS_OF_NAMESPACE;
-use crate::{Key, NamespaceLimit};
+use crate::NamespaceLimit;
 
 /// The most assessments at a time.
 const MAX_ASSESSMENTS: usize = 16;

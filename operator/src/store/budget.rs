@@ -4,9 +4,12 @@
 use std::collections::{BTreeSet, HashMap};
 
 use kube::api::ObjectMeta;
+use quorate_judge::{
+    Key, Reason,
+    observed::{Withheld, WithheldReason},
+};
 
-use super::{Inner, Store, Withheld, WithheldReason};
-use crate::{Key, Reason};
+use super::{Inner, Store};
 
 /// The default of `--namespace-budget-mib`.
 pub const DEFAULT_BUDGET_MIB: u16 = 32;

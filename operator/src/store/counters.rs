@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use quorate_judge::Key;
 use tokio::time::Instant;
 
 use super::Store;
-use crate::Key;
 
 /// The time between two looks at metrics without a counter. A counter often appears only with the
 /// first request.

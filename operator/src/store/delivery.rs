@@ -8,9 +8,11 @@ use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, RestartState, RestartStatus, names};
 use tokio::time::Instant;
 
-use super::{Delivery, Inner, Store, Template};
-use crate::Key;
-use quorate_judge::observed::outputs::remapped;
+use super::{Inner, Store};
+use quorate_judge::{
+    Key,
+    observed::{Delivery, Template, outputs::remapped},
+};
 
 /// The shortest time between two passes over a config's outputs. Configs that read one another's
 /// outputs, or a program that overwrites one, would otherwise keep the operator busy.

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use quorate_crds::DistributedConfig;
+use quorate_judge::Key;
 use tokio::time::Instant;
 
 use super::Store;
-use crate::Key;
 
 /// The shortest interval between two writes of a config's status.
 pub const STATUS_INTERVAL: Duration = Duration::from_millis(250);

@@ -8,9 +8,12 @@ use std::{
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, core::PartialObjectMeta};
 use quorate_crds::{DistributedConfig, head::Head, names};
+use quorate_judge::{
+    Key,
+    observed::{HeadSnapshot, Log},
+};
 
-use super::{HeadSnapshot, Inner, Log, Store};
-use crate::Key;
+use super::{Inner, Store};
 
 pub(super) struct HeadSlot {
     epoch: u64,

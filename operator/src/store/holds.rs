@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use quorate_judge::Key;
 use tokio::time::Instant;
 
 use super::Store;
-use crate::Key;
 
 /// What has become of a config's layers, by the hashes of their inputs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,9 +5,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use kube::api::ObjectMeta;
 use parking_lot::Mutex;
 use quorate_crds::names;
+use quorate_judge::Key;
 use quorate_resolve::inputs::Parts;
-
-use crate::Key;
 
 /// What a run needs of stored inputs unless it renders them again.
 pub struct KnownInputs {

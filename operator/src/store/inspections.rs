@@ -7,10 +7,10 @@ use std::{
 
 use parking_lot::Mutex;
 use quorate_crds::Cause;
+use quorate_judge::{Key, observed::HeadSnapshot};
 use quorate_resolve::accidents::Survey;
 
-use super::{HeadSnapshot, Store};
-use crate::Key;
+use super::Store;
 
 /// The limit for all surveys, in bytes. The oldest are dropped, and made again when needed.
 const BUDGET: usize = 4 << 20;

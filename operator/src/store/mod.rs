@@ -51,6 +51,10 @@ use std::{
 use kube::ResourceExt;
 use parking_lot::{Mutex, MutexGuard};
 use quorate_crds::{Account, DistributedConfig, RolloutControl, names};
+use quorate_judge::{
+    Key,
+    observed::{Delivery, ReplicaReport, Withheld, config_ref, jobs, key_of},
+};
 use quorate_resolve::{SourceKind, SourceRef};
 use tokio::time::Instant;
 
@@ -62,7 +66,7 @@ use self::{
     replicas::{ActiveListings, PodListing},
     sources::ContentSlot,
 };
-use crate::{Key, NamespaceLimit};
+use crate::NamespaceLimit;
 
 pub use access::{AccessWatch, CachedAccess, Drift};
 pub use assessments::Assessments;
@@ -74,8 +78,6 @@ pub use holds::Verdict;
 pub use inputs::{InputSecrets, KnownInputs};
 pub use inspections::Surveys;
 pub use protections::Protections;
-// The store holds the facts that the judge reads.
-pub use quorate_judge::observed::*;
 pub use replicas::ReplicaListing;
 pub use rollout::StepState;
 pub use selected::{Collector, Outdated};

@@ -8,10 +8,14 @@ use std::{collections::BTreeMap, sync::Arc};
 use quorate_crds::DistributedConfig;
 use quorate_resolve::workload::Source;
 
-use super::{Inner, SourceSnapshot, Store};
-use crate::Key;
-use quorate_judge::observed::outputs::source;
-pub use quorate_judge::observed::outputs::{observed_version, source_of};
+use super::{Inner, Store};
+use quorate_judge::{
+    Key,
+    observed::{
+        SourceSnapshot,
+        outputs::{observed_version, source, source_of},
+    },
+};
 
 fn outputs(config: &DistributedConfig) -> impl Iterator<Item = Source> {
     (config.spec.outputs.iter()).map(|output| source(output.kind, &output.name))

@@ -11,9 +11,8 @@ use std::{
 
 use futures::{StreamExt, stream::BoxStream};
 use parking_lot::Mutex;
+use quorate_judge::observed::{Pod, health::Lifetime};
 use tokio::{task::AbortHandle, time::Instant};
-
-use super::{Pod, health::Lifetime};
 
 /// The changes after a list: the name of a pod, and the pod unless it has ended.
 pub type PodEvents = BoxStream<'static, (String, Option<Pod>)>;

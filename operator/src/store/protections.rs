@@ -12,6 +12,15 @@ use kube::ResourceExt;
 use parking_lot::Mutex;
 use quorate_crds::{ChangedSource, DistributedConfig, WorkloadKind, WorkloadRef, head::Bundle};
 use quorate_injection::protection::Level;
+use quorate_judge::{
+    Key,
+    observed::{
+        COPY_INFIX, ObservedWorkload,
+        peers::Peer,
+        plain_pods::{Attempts, PlainPods},
+        protections::{HelmRevision, Lack},
+    },
+};
 use quorate_resolve::{
     SourceRef,
     workload::{MAX_SOURCES, Source},
@@ -19,19 +28,7 @@ use quorate_resolve::{
 use tokio::sync::Notify;
 
 pub use self::turns::Turn;
-use super::{
-    ObservedWorkload,
-    peers::Peer,
-    plain_pods::{Attempts, PlainPods},
-    pod_watch::PodWatch,
-    refusals::Refusals,
-};
-use crate::Key;
-pub use quorate_judge::observed::{
-    COPY_INFIX,
-    protections::{Guard, HelmRevision, Lack},
-    revision_name,
-};
+use super::{pod_watch::PodWatch, refusals::Refusals};
 
 /// What a leader knows of the workload of one config.
 #[derive(Clone, Debug, Default)]

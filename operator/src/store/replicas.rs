@@ -5,10 +5,13 @@ use std::{
     time::Duration,
 };
 
+use quorate_judge::{
+    Key,
+    observed::{Pod, ReplicaReport, health::Recheck, jobs::JobPod},
+};
 use tokio::time::Instant;
 
-use super::{Pod, ReplicaReport, Store, VolumePod, health::Recheck, jobs::JobPod};
-use crate::Key;
+use super::{Store, VolumePod};
 
 /// The delay of a run that pod reports trigger, so that one run covers the reports of many pods.
 const REPORT_BATCH_DELAY: Duration = Duration::from_millis(20);

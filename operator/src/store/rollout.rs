@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use quorate_crds::GateTrial;
+use quorate_judge::{Key, observed::GateState};
 
-use super::{GateState, Inner, Store};
-use crate::{Key, gates::Readings};
+use super::{Inner, Store};
+use crate::gates::Readings;
 
 /// The state of a rollout step. Another step, another candidate and a resumed step begin with a new
 /// one.

@@ -5,14 +5,17 @@
 
 use std::{collections::BTreeSet, str::FromStr, sync::Arc, time::Duration};
 
+use quorate_judge::{
+    Key,
+    observed::{Member, Members},
+};
 use quorate_resolve::{
     SourceRef,
     files_from::{ALL_NAMES, Labels, Selection},
 };
 use tokio::time::Instant;
 
-use super::{Inner, Member, Members, Store};
-use crate::Key;
+use super::{Inner, Store};
 
 /// The least time between two batches of events, so that the ConfigMaps of one chart make few
 /// revisions. An event after a quiet time is a batch of its own, and does not wait.

@@ -6,10 +6,13 @@ use std::{
 };
 
 use quorate_crds::DistributedConfig;
+use quorate_judge::{
+    Key,
+    observed::{SourceChange, SourceContent, SourceSnapshot, key_of, watched},
+};
 use quorate_resolve::{SourceKind, SourceRef, Sources};
 
-use super::{Inner, SourceChange, SourceContent, SourceSnapshot, Store, key_of, watched};
-use crate::Key;
+use super::{Inner, Store};
 
 /// The limit for cached ConfigMaps and Secrets, in bytes. Beyond it, content is fetched again when
 /// needed.

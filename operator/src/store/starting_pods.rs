@@ -6,9 +6,10 @@ use std::collections::{BTreeMap, HashMap};
 use kube::core::{Selector, SelectorExt};
 use parking_lot::Mutex;
 use quorate_crds::DistributedConfig;
-
-use super::{health::PodTemplate, jobs::JobPod};
-use crate::Key;
+use quorate_judge::{
+    Key,
+    observed::{health::PodTemplate, jobs::JobPod},
+};
 
 /// The most such pods that are kept for a namespace. A status names only a few.
 const MAX_PODS: usize = 256;

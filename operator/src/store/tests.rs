@@ -2,10 +2,13 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use kube::core::PartialObjectMeta;
 use quorate_crds::head::{Bundle, Head};
+use quorate_judge::observed::{
+    Assessment, GateError, HeadSnapshot, Log, ObservedCandidate, ObservedHead, Pod, PublishedHead,
+    SourceContent, SourceSnapshot, Version,
+};
 use quorate_resolve::Keys;
 
 use super::{sources::CONTENT_BUDGET, *};
-use crate::gates::GateError;
 
 fn config(name: &str, resource_version: &str) -> DistributedConfig {
     serde_json::from_value(serde_json::json!({
@@ -406,7 +409,7 @@ fn report(pod: &str, lamport: i64) -> ReplicaReport {
         lamport,
         reads_gzip: true,
         created_at: Timestamp::UNIX_EPOCH,
-        reload: crate::store::Reload::default(),
+        reload: quorate_judge::observed::Reload::default(),
     }
 }
 
@@ -427,7 +430,7 @@ async fn a_run_that_outlives_its_config_leaves_nothing() {
             ready: true,
             terminating: false,
             placement: quorate_crds::Placement::default(),
-            health: crate::store::health::PodHealth::default(),
+            health: quorate_judge::observed::health::PodHealth::default(),
         };
         store.pods_listed(&key, Instant::now(), (vec![pod], Vec::new()));
         store.keep_step_state(&key, StepState::default());

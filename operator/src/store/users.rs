@@ -7,10 +7,13 @@ use std::{
 };
 
 use quorate_crds::DistributedConfig;
+use quorate_judge::{
+    Key,
+    observed::{Family, key_of},
+};
 use quorate_resolve::{config_reference, is_shared_with};
 
-use super::{Family, Inner, Priority, Store, key_of};
-use crate::Key;
+use super::{Inner, Priority, Store};
 
 /// How long the news of many users is gathered for one status of the config that they use.
 const GATHERING: Duration = Duration::from_secs(1);

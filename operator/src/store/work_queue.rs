@@ -16,9 +16,8 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use quorate_judge::Key;
 use tokio::{sync::Notify, time::Instant};
-
-use crate::Key;
 
 /// The most runs at a time that are younger than [`SLOT_TIME`].
 const SLOTS: usize = 8;

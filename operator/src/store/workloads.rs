@@ -6,12 +6,12 @@ use std::{
 };
 
 use quorate_crds::WorkloadRef;
-
-use super::{
-    Inner, Marks, Priority, Store, TEMPLATE_BUDGET, Template, TemplateKind, Templates,
-    WorkloadsUnknown,
+use quorate_judge::{
+    Key,
+    observed::{Marks, TEMPLATE_BUDGET, Template, TemplateKind, Templates, WorkloadsUnknown},
 };
-use crate::Key;
+
+use super::{Inner, Priority, Store};
 
 /// One run covers the events of this time.
 const BATCH_DELAY: Duration = Duration::from_millis(100);

@@ -14,7 +14,9 @@ use kube::{
     Api, Client,
     api::{ApiResource, DynamicObject},
 };
+use quorate_client::{ApiError, found};
 use quorate_crds::DistributedConfig;
+use quorate_judge::observed::TemplateKind;
 use quorate_resolve::workload::is_name;
 use serde_json::json;
 use tokio::{
@@ -23,12 +25,7 @@ use tokio::{
 };
 
 use super::{MAX_WAITING_BYTES, read_body, respond, review};
-use crate::{
-    Operator,
-    api::{ApiError, call, found},
-    store::TemplateKind,
-    workloads::resource,
-};
+use crate::{Operator, api::call, workloads::resource};
 
 /// The longest time that a write is held. The API server gives up after five seconds.
 const LONGEST_DELAY: Duration = Duration::from_secs(4);

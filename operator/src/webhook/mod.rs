@@ -29,6 +29,7 @@ use kube::Client;
 use quorate_crds::WorkloadKind;
 use quorate_http_server::{MAX_BODY_BYTES, Server, Socket};
 use quorate_injection::Parameters;
+use quorate_judge::Key;
 use rustls::{ServerConfig, crypto::ring};
 use tokio::{
     net::TcpListener,
@@ -42,7 +43,7 @@ use self::{
     review::{review_annotated, review_neighbours},
     rotation::Rotation,
 };
-use crate::{Key, Operator};
+use crate::Operator;
 
 pub use review::review;
 

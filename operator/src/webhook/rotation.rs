@@ -19,7 +19,8 @@ use kube::{
     api::{ObjectMeta, Patch, PatchParams, PostParams},
 };
 use parking_lot::Mutex;
-use quorate_client::{Backoff, random_seed};
+use quorate_client::{ApiError, Backoff, random_seed};
+use quorate_judge::Key;
 use quorate_telemetry::Category;
 use rustls::{
     server::{ClientHello, ResolvesServerCert},
@@ -28,11 +29,7 @@ use rustls::{
 use serde_json::json;
 
 use super::certificates::Certificates;
-use crate::{
-    Key, Operator,
-    api::{ApiError, call},
-    server::health::Health,
-};
+use crate::{Operator, api::call, server::health::Health};
 
 /// How often both objects are read, and so how long a removed `caBundle` stays away.
 const INTERVAL: Duration = Duration::from_secs(10);

@@ -8,12 +8,12 @@ use http::StatusCode;
 use quorate_crds::{Rollout, WorkloadKind, names::PROTECT};
 use quorate_injection::{
     LABEL, Parameters,
-    protection::{Level, Settings},
+    protection::{Level, Settings, pacing},
 };
+use quorate_judge::status::short_deadline;
 use serde_json::{Value, json};
 
 use super::review::{answer, check_size, parse};
-use crate::{protection::pacing, status::short_deadline};
 
 const CHECK_COMMAND: &str = "quorate.io/check-command";
 

@@ -19,9 +19,10 @@ use kube::{
 };
 use quorate_client::{Raw, error_chain};
 use quorate_crds::WorkloadKind;
+use quorate_judge::{Key, observed::TemplateKind};
 use quorate_telemetry::Category;
 
-use crate::{Key, Operator, api::scopes, store::TemplateKind};
+use crate::{Operator, api::scopes};
 
 /// The longest delay before a broken watch is retried.
 const LONGEST_DELAY: Duration = Duration::from_secs(30);

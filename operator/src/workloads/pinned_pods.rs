@@ -2,13 +2,11 @@
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, Client, api::ListParams};
+use quorate_client::ApiError;
 use quorate_crds::names;
+use quorate_judge::{Key, decide::delivery::checks::Checker};
 
-use crate::{
-    Key,
-    api::{ApiError, call},
-    decide::delivery::checks::Checker,
-};
+use crate::api::call;
 
 /// Lists the pods with these labels that pin a config and stay, by quorum.
 pub(super) async fn list(

@@ -3,15 +3,16 @@
 use std::collections::BTreeSet;
 
 use kube::api::ListParams;
+use quorate_client::{ApiError, found};
 use quorate_crds::{DistributedConfig, RestartState};
+use quorate_judge::{
+    Key,
+    decide::{delivery::pin::named, prunable_revisions, verdict::fallback},
+    observed::{HeadSnapshot, Log, TemplateKind, WorkloadsUnknown},
+};
 
 use super::{api, template};
-use crate::{
-    Key, Operator,
-    api::{ApiError, call, found},
-    decide::{delivery::pin::named, prunable_revisions, verdict::fallback},
-    store::{HeadSnapshot, Log, Store, TemplateKind, WorkloadsUnknown},
-};
+use crate::{Operator, api::call, store::Store};
 
 /// The most revisions of a config that pins keep. The newest come first.
 const MAX_REVISIONS: usize = 256;

@@ -7,15 +7,12 @@ use kube::{
     api::{GetParams, ListParams, Patch, PatchParams},
     core::Request,
 };
+use quorate_client::{ApiError, found};
 use quorate_crds::{
     DistributedConfig, RestartState, RestartStatus, RolloutControl, WorkloadRef, names,
 };
-use serde_json::{Value, json};
-
-use super::{api, pinned_pods, record, template::parse};
-use crate::{
-    Key, Operator,
-    api::{ApiError, call, found},
+use quorate_judge::{
+    Key,
     decide::{
         delivery::{
             checks::Verdicts,
@@ -23,8 +20,12 @@ use crate::{
         },
         facts::RestartOutcome,
     },
-    store::{Checks, HeadSnapshot, STATUS_INTERVAL, Template, TemplateKind, WorkloadsUnknown},
+    observed::{Checks, HeadSnapshot, Template, TemplateKind, WorkloadsUnknown},
 };
+use serde_json::{Value, json};
+
+use super::{api, pinned_pods, record, template::parse};
+use crate::{Operator, api::call, store::STATUS_INTERVAL};
 
 /// The delay after a failed call.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);

@@ -9,13 +9,10 @@ use kube::{
     Api, Client, ResourceExt,
     api::{DeleteParams, PostParams, Preconditions},
 };
+use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, RestartState, WorkloadKind};
-use serde_json::{Value, json};
-use tokio::time::timeout;
-
-use crate::{
-    Key, Operator,
-    api::{ApiError, call},
+use quorate_judge::{
+    Key,
     decide::{
         delivery::{
             pin::named,
@@ -24,9 +21,13 @@ use crate::{
         facts::{PinnedPod, RolloutInputs, rollout_of},
         pods::starts,
     },
+    observed::{HeadSnapshot, TemplateKind},
     status::{Means, PodEnding},
-    store::{HeadSnapshot, TemplateKind},
 };
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use crate::{Operator, api::call};
 
 /// How long an eviction may go on after its run was given up.
 const EVICTION_LIMIT: Duration = Duration::from_secs(30);

@@ -9,10 +9,10 @@ use k8s_openapi::apimachinery::pkg::{
 use kube::core::Selector;
 use quorate_crds::{WorkloadKind, names, rank};
 use quorate_injection::protection::Settings;
+use quorate_judge::observed::{Availability, Marks, Succession, Template, TemplateKind};
 use serde::Deserialize;
 
 use super::variables;
-use crate::store::{Availability, Marks, Succession, Template, TemplateKind};
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -315,7 +315,7 @@ mod tests {
 
     #[test]
     fn a_pinned_statefulset_that_remakes_old_pods_gets_a_warning() {
-        use crate::{status::restart_limits, store::Templates};
+        use quorate_judge::{observed::Templates, status::restart_limits};
         use serde_json::{from_value, json};
 
         let spec = json!({"restart": {"workloads": [{"kind": "StatefulSet", "name": "db"}]}});

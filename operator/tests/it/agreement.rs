@@ -8,8 +8,9 @@ use quorate_crds::{
     head::{Bundle, BundleFile},
     names,
 };
+use quorate_judge::Key;
 use quorate_operator::{
-    Key, Operator, agreement::archive::Archive, clusters::QuorumClients, controller::reconcile,
+    Operator, agreement::archive::Archive, clusters::QuorumClients, controller::reconcile,
 };
 use quorate_resolve::{SourceKind, SourceRef};
 use quorate_testing::api_server::Fault;

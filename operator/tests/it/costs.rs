@@ -6,9 +6,8 @@ use std::{
 };
 
 use quorate_crds::{WorkloadKind, names};
-use quorate_operator::{
-    Key, Settings, controller::reconcile::run, observe::watches, store::ObservedHead,
-};
+use quorate_judge::{Key, observed::ObservedHead};
+use quorate_operator::{Settings, controller::reconcile::run, observe::watches};
 use quorate_testing::api_server::Fault;
 use serde_json::json;
 

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use quorate_crds::names;
-use quorate_operator::{Key, Settings, controller::reconcile::run};
+use quorate_judge::Key;
+use quorate_operator::{Settings, controller::reconcile::run};
 use quorate_testing::api_server::{ApiServer, Fault};
 use serde_json::{Value, json};
 use tokio::time::sleep;

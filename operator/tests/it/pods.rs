@@ -7,7 +7,8 @@ use std::{
 };
 
 use http::Method;
-use quorate_operator::{Key, Operator, controller::reconcile::run};
+use quorate_judge::Key;
+use quorate_operator::{Operator, controller::reconcile::run};
 use serde_json::{Value, json};
 
 use crate::support::Server;

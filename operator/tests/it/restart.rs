@@ -5,9 +5,8 @@ use std::{sync::Arc, time::Duration};
 
 use k8s_openapi::api::core::v1::Secret;
 use quorate_crds::{ConfigReplica, DistributedConfig, head::Head, names};
-use quorate_operator::{
-    Key, Operator, controller::reconcile::run, observe::watches::parse_replica,
-};
+use quorate_judge::Key;
+use quorate_operator::{Operator, controller::reconcile::run, observe::watches::parse_replica};
 use serde_json::{Value, json};
 
 use crate::support::Server;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use quorate_crds::names;
-use quorate_operator::{Key, Operator, controller::reconcile::run};
+use quorate_judge::Key;
+use quorate_operator::{Operator, controller::reconcile::run};
 use serde_json::json;
 
 use crate::support::{

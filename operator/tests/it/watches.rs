@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use quorate_operator::{Key, Operator, controller::reconcile::run, observe::watches};
+use quorate_judge::Key;
+use quorate_operator::{Operator, controller::reconcile::run, observe::watches};
 use serde_json::{Value, json};
 
 use crate::support::Server;

@@ -6,8 +6,9 @@ use std::{sync::Arc, time::Duration};
 use http::Method;
 use k8s_openapi::api::core::v1::Secret;
 use quorate_crds::{head::Head, names};
+use quorate_judge::Key;
 use quorate_operator::{
-    Key, Operator,
+    Operator,
     controller::{RunError, reconcile::run},
 };
 use quorate_resolve::{SourceKind, SourceRef};

@@ -9,7 +9,6 @@ use std::{
 
 use anyhow::Context;
 use quorate_http_server::Listener;
-pub use quorate_local_api::server;
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 
 /// An address of the local API: `127.0.0.1:8082`, or `unix:/run/quorate/api.sock`.

@@ -7,7 +7,6 @@ use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt, future::BoxFuture};
 use quorate_coordination::{Process, Session};
-pub use quorate_local_api::{Api, MAX_BODY_BYTES, MAX_LOCKS, backend, is_label};
 use quorate_local_api::{ConfigStatus, File, Freshness, Pod, Problem, events::Events};
 
 use crate::Shared;

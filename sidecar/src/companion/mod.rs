@@ -20,8 +20,6 @@ use tokio::{
     net::UnixStream,
 };
 
-pub use crate::commands::Arguments;
-
 /// The longest request or reply, in bytes.
 const MAX_MESSAGE: u64 = 1 << 17;
 

@@ -11,6 +11,7 @@ use std::{
 
 use jiff::Timestamp;
 use quorate_crds::{ContentRef, Freshness, head::Head};
+use quorate_local_api::events::{ConfigChanged, Event};
 use quorate_telemetry::Category;
 use tokio::{
     sync::watch,
@@ -21,7 +22,6 @@ use tokio::{
 use self::trials::{RECORD, Record, Stored};
 use crate::{
     Shared,
-    events::{ConfigChanged, Event},
     files::{
         atomic_writer::{AtomicWriter, FileSet, StagedSet, WriteError},
         disk::Disk,

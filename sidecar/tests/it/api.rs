@@ -310,7 +310,7 @@ async fn a_claim_names_its_container_and_instance() {
 #[tokio::test(start_paused = true)]
 async fn locks_are_limited_and_outlast_the_sidecar() {
     let local = LocalApi::new(&[]).await;
-    for n in 0..quorate_sidecar::api::MAX_LOCKS {
+    for n in 0..quorate_local_api::MAX_LOCKS {
         local
             .post(&format!("/v1/locks/l{n}"), &json!({"ttl": 600}))
             .await
@@ -323,7 +323,7 @@ async fn locks_are_limited_and_outlast_the_sidecar() {
         rejected.json
     );
     local.api.close().await;
-    for n in 0..quorate_sidecar::api::MAX_LOCKS {
+    for n in 0..quorate_local_api::MAX_LOCKS {
         assert!(!local.lock_state(&format!("l{n}")).is_free(), "l{n}");
     }
     local.post("/v1/locks/l0", &json!({})).await.is(503);
@@ -886,7 +886,7 @@ async fn bad_requests_are_rejected() {
     }
     let huge = format!(
         "{{\"by\": 1{}}}",
-        " ".repeat(quorate_sidecar::api::MAX_BODY_BYTES)
+        " ".repeat(quorate_local_api::MAX_BODY_BYTES)
     );
     local
         .send(

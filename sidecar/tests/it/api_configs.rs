@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate_crds::{RolloutMode, rank};
-use quorate_sidecar::events::CAPACITY;
+use quorate_local_api::events::CAPACITY;
 use serde_json::json;
 use tokio::time::sleep;
 

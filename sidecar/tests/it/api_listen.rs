@@ -21,7 +21,7 @@ async fn serve(local: &LocalApi, address: &Address) -> String {
         Listener::Tcp(listener) => listener.local_addr().unwrap().to_string(),
         Listener::Unix(_) => String::new(),
     };
-    let server = listen::server(listener, local.router.clone(), MAX_CONNECTIONS);
+    let server = quorate_local_api::server(listener, local.router.clone(), MAX_CONNECTIONS);
     tokio::spawn(async move { server.run().await });
     address
 }

@@ -33,7 +33,7 @@ impl Sidecar {
     async fn new() -> Self {
         let (local, home) = (LocalApi::new(&[]).await, tempfile::tempdir().unwrap());
         let listener = listen::bind(&Address::Unix(home.path().join("api"))).await;
-        let server = listen::server(listener.unwrap(), local.router.clone(), 20);
+        let server = quorate_local_api::server(listener.unwrap(), local.router.clone(), 20);
         let server = tokio::spawn(async move { server.run().await });
         Self {
             local,
@@ -132,7 +132,7 @@ async fn a_rejection_ends_only_the_first_attempt() {
         };
         let router = sidecar.local.router.clone().layer(from_fn(play));
         let listener = listen::bind(&Address::Unix(sidecar.home.path().join("api"))).await;
-        let server = listen::server(listener.unwrap(), router, 20);
+        let server = quorate_local_api::server(listener.unwrap(), router, 20);
         sidecar.server = tokio::spawn(async move { server.run().await });
         let (mut child, _output) = sidecar.run("--ttl=600", "true");
         assert_eq!(child.wait().await.unwrap().success(), runs, "{statuses:?}");

@@ -10,11 +10,8 @@ use quorate_coordination::{
     Counter, KubeNamespace, Lock, Mode, Random, Session, Virtual, clusters,
 };
 use quorate_crds::{ConfigReplica, names::RECORDED_UID};
-use quorate_sidecar::{
-    Shared,
-    api::{self, backend::KubeBackend},
-    options::Options,
-};
+use quorate_local_api::backend::KubeBackend;
+use quorate_sidecar::{Shared, options::Options};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 use tower::{ServiceExt, service_fn};
@@ -161,7 +158,7 @@ pub fn request(input: &[u8]) -> Option<()> {
         let backend = KubeBackend {
             namespace: namespace_with(json!({"spec": {}})),
         };
-        let response = api::Api::new(shared, backend, session())
+        let response = quorate_local_api::Api::new(shared, backend, session())
             .router()
             .oneshot(request)
             .await

@@ -1,16 +1,18 @@
 //! What protection cannot judge in a workload, and what it costs there. Pure.
 
 use quorate_crds::WorkloadKind;
-pub use quorate_injection::protection::restart::strategy;
 use quorate_injection::{
-    protection::pacing::{OtherOwner, other_owner},
+    protection::{
+        pacing::{OtherOwner, other_owner},
+        restart::{FirstBatch, strategy},
+    },
     request::list,
 };
 use quorate_resolve::workload::{Content, copies, references};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{dependencies, forecast::FirstBatch};
+use super::dependencies;
 use crate::protection::{controller, has_stamp, keeps_its_pods};
 
 /// A warning, with a reason for scripts.

@@ -1,15 +1,17 @@
 //! Predicts what a bad change would meet in a workload, by the operator's own rules. Pure.
 
 use quorate_crds::WorkloadKind;
-pub use quorate_injection::protection::restart::FirstBatch;
 use quorate_injection::{
-    protection::{Settings, metrics},
+    protection::{
+        Settings, metrics,
+        restart::{FirstBatch, strategy},
+    },
     request::list,
 };
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{caveats::strategy, time_limit::AddedTime};
+use super::time_limit::AddedTime;
 
 /// What a bad change meets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]

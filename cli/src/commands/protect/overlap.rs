@@ -5,13 +5,16 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::Api;
 use quorate_crds::WorkloadKind;
-use quorate_injection::{protection::shares_a_volume, request::list};
+use quorate_injection::{
+    protection::{restart::FirstBatch, shares_a_volume},
+    request::list,
+};
 use quorate_resolve::workload::is_name;
 use serde_json::Value;
 
 use super::{
     caveats::{Caveat, caveat},
-    forecast::{FirstBatch, ports},
+    forecast::ports,
 };
 use crate::cluster::{Cluster, call};
 

@@ -3,10 +3,10 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use quorate_crds::{RestartState, RestartStatus, WorkloadKind, names};
+use quorate_injection::protection::batch::{self, Batch};
 
 use super::{
     delivery::{
-        batch,
         first_copies::Delay,
         halt,
         replace::{Ending, Peers, Replacement},
@@ -17,7 +17,7 @@ use super::{
     facts::{PinnedPod, Times, proofs, rollout_of},
     pods::{Sides, Stage, starts},
 };
-use crate::observed::{Availability, Batch, Pod, plain_pods::Attempts};
+use crate::observed::{Availability, Pod, plain_pods::Attempts};
 
 /// The most stamps for one revision. Another controller may keep removing them.
 const MAX_STAMPS: u8 = 3;

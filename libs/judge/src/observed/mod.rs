@@ -25,7 +25,6 @@ pub use delivery::{Checks, Delivery, OutputPass};
 pub use gates::{Endpoints, GateError, GateResult, GateState, OldAnswers};
 pub use pods::{Pod, Reload, ReplicaReport};
 pub use published::{Published, versioned, watched};
-pub use quorate_crds::Refuser;
 pub use selected::{Member, Members, Size};
 pub use snapshot::{
     ArchiveFailure, Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead,
@@ -37,7 +36,7 @@ pub use templates::{
     WorkloadsUnknown,
 };
 pub use versions::{
-    Batch, COPY_INFIX, Deployer, Limit, ObservedWorkload, RestartCost, ShownVerdict, TemplateId,
-    TemplateVersion, Wait, revision_name,
+    COPY_INFIX, Deployer, ObservedWorkload, ShownVerdict, TemplateId, TemplateVersion,
+    revision_name,
 };
 pub use writes::{LastWrite, Tool};

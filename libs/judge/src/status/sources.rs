@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use quorate_crds::{ChangedSource, DistributedConfig, Span, WorkloadKind, head::Head};
+use quorate_injection::protection::pacing::Wait;
 use quorate_resolve::workload::{Content, Live, Source};
 
 use super::{
@@ -18,7 +19,7 @@ use crate::{
         facts::{RolloutInputs, rollout_of, words::name_list},
         sources::{Hold, Holds},
     },
-    observed::{ObservedWorkload, Wait, protections::Lack},
+    observed::{ObservedWorkload, protections::Lack},
 };
 
 /// The most sources that get a warning of each kind.

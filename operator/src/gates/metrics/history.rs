@@ -6,6 +6,7 @@ use std::{
 };
 
 use quorate_crds::MetricsGate;
+use quorate_judge::observed::{GateError, GateResult};
 use tokio::time::Instant;
 
 use super::{
@@ -14,7 +15,6 @@ use super::{
     page::Totals,
     standstill::Standstill,
 };
-use crate::gates::{GateError, GateResult};
 
 /// The most counters of a gate, whatever names the pods come up with.
 const MAX_SERIES: usize = 16;

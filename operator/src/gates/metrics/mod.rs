@@ -24,6 +24,7 @@ use http::{
 use http_body_util::Full;
 use parking_lot::Mutex;
 use quorate_crds::{Gate, MetricsGate};
+use quorate_judge::observed::GateResult;
 use tokio::time::Instant;
 
 use self::{
@@ -31,7 +32,7 @@ use self::{
     page::Page,
 };
 use super::{
-    GateResult, Pods, Subject,
+    Pods, Subject,
     call::{Caller, without_parameters},
     pods::PODS_AT_ONCE,
 };

@@ -5,9 +5,8 @@
 
 use std::time::Duration;
 
+use quorate_judge::observed::GateError;
 use tokio::time::Instant;
-
-use crate::gates::GateError;
 
 /// The fewest requests of the old pods that count as steady traffic.
 const STEADY_REQUESTS: f64 = 30.0;

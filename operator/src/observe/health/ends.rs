@@ -1,10 +1,10 @@
 //! Finds the ends of containers and pods that kubelet has caused. Pure.
 
 use kube::api::ObjectMeta;
+use quorate_judge::observed::health::{Exit, ExitCause, Incident, Lifetime, PodHealth};
 use serde::Deserialize;
 
 use super::{Container, ContainerStatus, PodSpec, PodStatus, second};
-use crate::store::health::{Exit, ExitCause, Incident, Lifetime, PodHealth};
 
 /// How long kubelet may take to act on a resize, beside the pod's grace period, in seconds.
 const RESIZE_DELAY: i64 = 60;

@@ -2,9 +2,9 @@
 
 use kube::api::ObjectMeta;
 use quorate_crds::JOB_LABEL;
+use quorate_judge::observed::jobs::{JobPod, JobState};
 
 use super::{ContainerStatus, INJECTED, PodSpec, PodStatus, template};
-use crate::store::jobs::{JobPod, JobState};
 
 /// Returns `None` for a pod that no Job has made. Only the watch of starting pods can tell that a
 /// sidecar has no files yet, so the state is never [`JobState::Starting`].

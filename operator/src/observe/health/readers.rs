@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use kube::api::ObjectMeta;
+use quorate_judge::observed::health::{Reader, Readers};
 use serde::Deserialize;
 
 use super::{Container, INJECTED, PodSpec, PodStatus, second};
-use crate::store::health::{Reader, Readers};
 
 /// The start of the annotations that name the volumes which a config replaces.
 const VOLUME: &str = "quorate.io/volume.";

@@ -1,7 +1,8 @@
 //! Reads how the application of a pod has started. Pure.
 
+use quorate_judge::observed::health::{FirstReady, PodHealth, Start};
+
 use super::{ContainerStatus, INJECTED, PodSpec, PodStatus, second};
-use crate::store::health::{FirstReady, PodHealth, Start};
 
 pub(super) fn read(spec: &PodSpec, status: &PodStatus, health: &PodHealth) -> Start {
     let own = |one: &&ContainerStatus| !one.name.starts_with(INJECTED);

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use kube::api::ObjectMeta;
 use quorate_crds::{TEMPLATE_LABELS, head::hex};
+use quorate_judge::observed::health::{PodTemplate, StartTraits};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use super::{Container, INJECTED, PodSpec, readers, second, waiting};
-use crate::store::health::{PodTemplate, StartTraits};
 
 /// Returns `None` for a pod that no Deployment, StatefulSet or similar workload has made.
 pub(in crate::observe) fn read(metadata: &ObjectMeta, spec: &PodSpec) -> Option<PodTemplate> {

@@ -5,17 +5,16 @@ mod starts;
 
 use jiff::Timestamp;
 use quorate_crds::IntOrPercent;
-use serde_json::{Value, json};
-
-use crate::{
+use quorate_judge::{
     decide::{
         facts::Window,
-        pods::{Exposure, Starts, Trial},
-        pods::{OldSide, old_side::troubled_until},
+        pods::{Exposure, OldSide, Starts, Trial, old_side::troubled_until},
     },
-    observe::pods::living_pod,
-    store::Pod,
+    observed::Pod,
 };
+use serde_json::{Value, json};
+
+use crate::observe::pods::living_pod;
 
 const SWITCH: i64 = 1000;
 

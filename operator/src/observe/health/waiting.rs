@@ -3,16 +3,13 @@
 use kube::{ResourceExt, api::ObjectMeta};
 use quorate_crds::{DistributedConfig, names};
 use quorate_injection::request::LABEL;
+use quorate_judge::observed::{
+    Pod,
+    jobs::{JobPod, JobState},
+};
 
 use super::{PodSpec, PodStatus};
-use crate::{
-    observe::pods::PodObject,
-    store::{
-        Pod,
-        jobs::{JobPod, JobState},
-        starting_pods::StartingPod,
-    },
-};
+use crate::{observe::pods::PodObject, store::starting_pods::StartingPod};
 
 /// The name of the injected sidecar.
 const SIDECAR: &str = "quorate-sidecar";

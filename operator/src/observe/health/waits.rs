@@ -2,8 +2,9 @@
 //!
 //! Kubelet's messages are left out, because those of a container runtime may quote variables.
 
+use quorate_judge::observed::health::{Awaited, Waits};
+
 use super::{PodSpec, PodStatus};
-use crate::store::health::{Awaited, Waits};
 
 /// The reasons that only say that a container has yet to get its turn, or to start again.
 const NO_CAUSE: [&str; 2] = ["PodInitializing", "CrashLoopBackOff"];

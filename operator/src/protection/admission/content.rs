@@ -4,21 +4,12 @@ use std::collections::BTreeMap;
 
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
+use quorate_client::ApiError;
 use quorate_crds::{
     Cause, DistributedConfig,
     head::{Bundle, Head},
 };
-use quorate_resolve::{
-    accidents::{self, Survey},
-    change,
-    workload::{Content, MAX_SOURCES, Source, Use, uses_within},
-};
-use serde_json::{Value, json};
-
-use super::{Admission, CopyError, write::Edit};
-use crate::{
-    api::ApiError,
-    compat,
+use quorate_judge::{
     decide::{
         facts::Times,
         sources::{
@@ -28,9 +19,20 @@ use crate::{
             releases::Moment,
         },
     },
+    observed::{ObservedWorkload, SourceSnapshot, TemplateId},
+};
+use quorate_resolve::{
+    accidents::{self, Survey},
+    change,
+    workload::{Content, MAX_SOURCES, Source, Use, uses_within},
+};
+use serde_json::{Value, json};
+
+use super::{Admission, write::Edit};
+use crate::{
+    compat,
     observe::{fetch, releases},
-    protection::parse,
-    store::{ObservedWorkload, SourceSnapshot, TemplateId},
+    protection::{copies::CopyError, parse},
 };
 
 /// The most bytes of sources that are read for one version.

@@ -16,18 +16,20 @@ use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt};
+use quorate_client::{ApiError, found};
 use quorate_crds::{
     DistributedConfig, ProtectedWorkload, WorkloadKind, WorkloadRef, head::Head, names,
 };
 use quorate_injection::protection::Level;
+use quorate_judge::observed::ObservedWorkload;
 use quorate_resolve::workload::is_name;
 use serde_json::{Value, json};
 
 pub use super::copies::CopyError;
 use super::workload::Workload;
 use crate::{
-    api::{ApiError, call, found},
-    store::{ObservedWorkload, Store, protections::is_generated},
+    api::call,
+    store::{Store, protections::is_generated},
 };
 
 /// Decides on the requests of one namespace.

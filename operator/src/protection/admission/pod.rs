@@ -2,23 +2,24 @@
 
 use std::collections::BTreeSet;
 
+use quorate_client::{ApiError, found};
 use quorate_crds::{DistributedConfig, WorkloadKind, WorkloadRef, head::Head, names};
+use quorate_judge::{
+    decide::delivery::{halt, rotation},
+    observed::{ObservedWorkload, TemplateId, TemplateKind, TemplateVersion, revision_name},
+};
 use quorate_resolve::workload::{Source, is_name, references};
 use serde_json::{Value, json};
 
 use super::{Admission, annotate, content::NewTemplate, reference, refusal::Refusal};
 use crate::{
-    api::{ApiError, call, found},
-    decide::delivery::{halt, rotation},
+    api::call,
     protection::{
         copies::{Copier, CopyError, copy_name},
         is_reported_as_failing,
         parse::{self, controller, pod_template},
         record::{self, Layout, Record},
         workload,
-    },
-    store::{
-        ObservedWorkload, TemplateId, TemplateKind, TemplateVersion, protections::revision_name,
     },
 };
 

@@ -1,10 +1,11 @@
 //! Reads what shows of a refusal, when a controller asks for a pod. Pure.
 
 use quorate_injection::request::list;
+use quorate_judge::observed::{COPY_INFIX, ObservedWorkload};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use crate::store::{ObservedWorkload, protections::COPY_INFIX, refusals::Attempt};
+use crate::store::refusals::Attempt;
 
 /// What the copies have to do with a missing pod.
 pub(super) enum Refusal {

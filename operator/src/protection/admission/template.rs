@@ -4,29 +4,32 @@
 //! `kubectl rollout undo`, or a write with another stamp, brings old content.
 
 use futures::future::OptionFuture;
+use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, WorkloadRef};
 use quorate_injection::protection::Level;
-use serde_json::{Value, json};
-
-use super::{
-    Admission, CopyError,
-    content::{Choice, NewTemplate},
-    reference,
-    write::Write,
-};
-use crate::{
-    api::ApiError,
-    compat,
+use quorate_judge::{
     decide::{
         delivery::halt,
         facts::{Times, proofs, rollout_of},
         sources::{Comparison, Hold},
     },
+    observed::{ObservedWorkload, TemplateId, TemplateVersion},
+};
+use serde_json::{Value, json};
+
+use super::{
+    Admission,
+    content::{Choice, NewTemplate},
+    reference,
+    write::Write,
+};
+use crate::{
+    compat,
     protection::{
+        copies::CopyError,
         parse::{self, pod_template},
         record,
     },
-    store::{ObservedWorkload, TemplateId, TemplateVersion},
     workloads::template,
 };
 

@@ -1,16 +1,11 @@
 //! What one write does to a workload, and what it must leave of a canary. Pure.
 
 use quorate_crds::names::{FAILED_TEMPLATE, STAMP};
+use quorate_injection::protection::{batch, pacing};
+use quorate_judge::observed::{TemplateId, Writer};
 use serde_json::{Value, json};
 
-use crate::{
-    decide::delivery::batch,
-    protection::{
-        pacing,
-        parse::{identify, pod_template},
-    },
-    store::{TemplateId, Writer},
-};
+use crate::protection::parse::{identify, pod_template};
 
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 

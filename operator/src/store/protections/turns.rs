@@ -1,9 +1,9 @@
 //! Lets a few workloads at a time restart for their first copies.
 
 use jiff::Timestamp;
+use quorate_judge::Key;
 
 use super::{Inner, Protections};
-use crate::Key;
 
 /// The most turns at the same time, in one namespace and in all.
 const MAX_IN_NAMESPACE: usize = 3;

@@ -1,9 +1,9 @@
 //! The first runs: those that were due when the operator began to lead, or a namespace opened.
 
+use quorate_judge::Key;
 use tokio::time::Instant;
 
 use super::{Due, Inner, Priority, ROUTINE_SLOT_TIME, WorkQueue};
-use crate::Key;
 
 impl WorkQueue {
     /// Holds back the routine first runs of a namespace (`None` is all).

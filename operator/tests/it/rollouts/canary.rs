@@ -138,7 +138,7 @@ fn pausing_or_suspending_stops_the_rollouts_clock() {
         run_until_idle(&mut fleet);
         let evaluation = |fleet: &Fleet| {
             let i = state(fleet).rollout.clone().unwrap();
-            let progress = quorate_operator::decide::rollout::evaluate(
+            let progress = quorate_judge::decide::rollout::evaluate(
                 (&rollout_of(&fleet.spec), fleet.head.as_ref().unwrap()),
                 &i,
                 &fleet.inputs(),
@@ -401,7 +401,7 @@ fn a_canary_lists_at_most_10_000_pods() {
     assert_eq!(inputs.following().count(), 10_001);
     let head = Head::next(None, 1, quorate_crds::head::Bundle::default(), fleet.now);
     let (outcome, _) =
-        quorate_operator::decide::rollout::evaluate((&rollout, &head), &active, &inputs);
+        quorate_judge::decide::rollout::evaluate((&rollout, &head), &active, &inputs);
     let RolloutOutcome::Update(next) = outcome else {
         panic!("no pods are chosen: {outcome:?}")
     };

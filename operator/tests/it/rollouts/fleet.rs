@@ -8,14 +8,13 @@ use quorate_crds::{
     DistributedConfigSpec, Placement, ReplicaState, RolloutControl, RolloutMode, ZONE_LABEL,
     head::{Bundle, BundleFile, Head},
 };
-use quorate_operator::{
+use quorate_judge::{
     decide::{
         Action, DecisionInput, Desired, NextHead, decide,
         facts::{RestartOutcome, RolloutInputs, Times, decode_voters, encode_voters},
     },
-    gates::GateError,
-    store::{
-        GateState, Log, LogEntry, ObservedCandidate, ObservedHead, Pod, PublishedHead,
+    observed::{
+        GateError, GateState, Log, LogEntry, ObservedCandidate, ObservedHead, Pod, PublishedHead,
         ReplicaReport, Version,
     },
 };
@@ -152,7 +151,7 @@ impl Fleet {
             uid,
             ready,
             terminating: false,
-            health: quorate_operator::store::health::PodHealth::default(),
+            health: quorate_judge::observed::health::PodHealth::default(),
         };
         self.pods.push(PodModel {
             pod,
@@ -264,7 +263,7 @@ impl Fleet {
                 lamport: 0,
                 reads_gzip: true,
                 created_at: created_at.unwrap_or(self.now.max(pod_model.created_at)),
-                reload: quorate_operator::store::Reload::default(),
+                reload: quorate_judge::observed::Reload::default(),
             };
             self.replicas.insert(replica.pod_uid.clone(), replica);
         }
@@ -319,7 +318,7 @@ impl Fleet {
             workload: None,
             is_held: false,
             has_waiting_tool: false,
-            protected: quorate_operator::decide::facts::ProtectedFacts::default(),
+            protected: quorate_judge::decide::facts::ProtectedFacts::default(),
             evicted: Vec::new(),
             without_access: Vec::new(),
             victims: None,

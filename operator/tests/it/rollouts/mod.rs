@@ -13,13 +13,13 @@ use std::collections::BTreeSet;
 use quorate_crds::{
     IntOrPercent, Pin, Quorum, ReplicaState, Rollout, RolloutMode, Step, head::Head,
 };
-use quorate_operator::{
+use quorate_judge::{
     decide::{
         facts::{RestartOutcome, RolloutInputs},
         rollout::RolloutOutcome,
         rollout_of,
     },
-    store::ReplicaReport,
+    observed::ReplicaReport,
 };
 
 use self::{

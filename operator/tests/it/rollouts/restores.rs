@@ -75,7 +75,7 @@ fn rejections_without_a_good_revision_stay_reported() {
     report_all(&mut fleet, |_| true);
     advance(&mut fleet, 100_000);
     let inputs = fleet.inputs();
-    let reason = quorate_operator::decide::pods::rejections::verdict(
+    let reason = quorate_judge::decide::pods::rejections::verdict(
         &rollout_of(&fleet.spec),
         fleet.head.as_ref().unwrap(),
         false,

@@ -212,9 +212,9 @@ fn a_bake_judges_pods_without_a_sidecar() {
 
 #[test]
 fn pinned_pods_do_not_skip_a_pause_step() {
-    use quorate_operator::{
+    use quorate_judge::{
         decide::{facts::PinnedPod, rollout::evaluate},
-        store::{Pod, health::PodHealth},
+        observed::{Pod, health::PodHealth},
     };
 
     for (kind, is_accepted) in [(Rules::ThreeSteps, true), (Rules::Pauses, false)] {

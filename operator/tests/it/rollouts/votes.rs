@@ -68,7 +68,7 @@ fn an_unreachable_quorum_waits_and_reports_why() {
         let inputs = fleet.inputs();
         let head = fleet.head.as_ref().unwrap();
         let i = head.rollout_state.rollout.as_ref().unwrap();
-        quorate_operator::decide::rollout::evaluate(
+        quorate_judge::decide::rollout::evaluate(
             (fleet.spec.rollout.as_ref().unwrap(), head),
             i,
             &inputs,

@@ -18,11 +18,11 @@ use quorate_coordination::{
     queue::{QueueState, SimStore},
 };
 use quorate_crds::{DistributedCounterSpec, DistributedQueueSpec};
-use quorate_local_api::{Problem, backend::QuorumLockRequest};
-use quorate_sidecar::{
-    Shared,
-    api::{Api, backend::Backend},
+use quorate_local_api::{
+    Api, Problem,
+    backend::{Backend, QuorumLockRequest},
 };
+use quorate_sidecar::Shared;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use tower::ServiceExt;

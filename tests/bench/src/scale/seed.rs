@@ -17,9 +17,9 @@ use k8s_openapi::{
 use kube::{Api, Client, Config, api::PostParams};
 use quorate_crds::{ConfigReplica, DistributedConfig};
 use quorate_harness::Cluster;
-use quorate_operator::{
+use quorate_judge::{
     decide::inputs_hash,
-    store::{SourceContent, SourceSnapshot},
+    observed::{SourceContent, SourceSnapshot},
 };
 use quorate_resolve::{Keys, SourceKind, SourceRef};
 use serde::{Deserialize, Serialize};

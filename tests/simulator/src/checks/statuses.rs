@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use quorate_crds::{DistributedConfig, ReturnReason, Span, WorkloadState};
-use quorate_operator::decide::{
+use quorate_judge::decide::{
     rejected_changes::{ReturnRule, Way},
     rollout_of,
 };

@@ -15,7 +15,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use quorate_crds::WorkloadKind;
-use quorate_injection::protection::{Level, Settings, restart::RestartCost};
+use quorate_injection::protection::{
+    Level, Settings,
+    restart::{FirstBatch, RestartCost},
+};
 use quorate_resolve::workload::{Content, Found, Live};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -26,7 +29,7 @@ use self::{
 };
 use super::{
     caveats::{self, Caveat, caveat},
-    forecast::{FirstBatch, Forecast, Outcome, Subject},
+    forecast::{Forecast, Outcome, Subject},
     ignored_settings, overlap,
     time_limit::AddedTime,
 };

@@ -4,6 +4,7 @@
 //! keeps serving meanwhile, and on content with which those pods have started.
 
 use quorate_crds::{RestartStatus, head::Head};
+use quorate_injection::protection::restart::RestartCost;
 use quorate_resolve::workload::Source;
 
 use crate::{
@@ -11,7 +12,7 @@ use crate::{
         facts::{PinnedPod, RolloutInputs, proofs},
         pods::{Stage, plain},
     },
-    observed::{Availability, RestartCost},
+    observed::Availability,
 };
 
 /// Why a workload has no copies yet.

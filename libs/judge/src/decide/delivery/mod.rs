@@ -16,7 +16,6 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use quorate_crds::{
     DistributedConfigSpec, RestartState, RestartStatus, Span, WorkloadRef, head::Head,
 };
-pub use quorate_injection::protection::batch;
 
 use super::facts::Times;
 use crate::observed::Template;

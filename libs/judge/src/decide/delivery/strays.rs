@@ -12,6 +12,7 @@
 //! miss their copies too.
 
 use quorate_crds::head::Head;
+use quorate_injection::protection::restart::RestartCost;
 
 use super::{halt, replace::Replacement, rotation};
 use crate::{
@@ -22,7 +23,7 @@ use crate::{
             stage::{down_for, running_for},
         },
     },
-    observed::{Pod, RestartCost, plain_pods::Attempts},
+    observed::{Pod, plain_pods::Attempts},
 };
 
 /// How often the pause between attempts that are in vain doubles.

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_crds::{ReplicaState, RollbackCause, Rollout, Strategy, head::Head};
+use quorate_crds::{Refuser, ReplicaState, RollbackCause, Rollout, Strategy, head::Head};
 
 use crate::{
     decide::facts::{RolloutInputs, Verdict, words::rejection_reasons},
-    observed::{Refuser, ReplicaReport},
+    observed::ReplicaReport,
 };
 
 /// Why the published revision must be rolled back, or `None`.

@@ -12,12 +12,12 @@
 //! time, in which the gates that it had failed have seen it work.
 
 use quorate_crds::{Gate, RollbackCause, Rollout, head::Head};
+use quorate_injection::protection::pacing::Wait;
 
 use super::{Exposure, Finding, Groups, OldSide, Stage};
 use crate::{
     decide::facts::{RolloutInputs, Times, Verdict, proofs},
-    observed::GateError,
-    observed::{GateState, Wait},
+    observed::{GateError, GateState},
 };
 
 /// What the comparison says.

@@ -22,8 +22,8 @@ use std::borrow::Cow;
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ActiveRollout, Cure, IntOrPercent, ReplicaState, RollbackCause, Rollout, RolloutMode, Step,
-    Strategy, head::Head,
+    ActiveRollout, Cure, IntOrPercent, Refuser, ReplicaState, RollbackCause, Rollout, RolloutMode,
+    Step, Strategy, head::Head,
 };
 
 use super::{
@@ -44,7 +44,7 @@ use crate::{
         },
     },
     observed::{
-        Pod, Refuser, ReplicaReport,
+        Pod, ReplicaReport,
         health::{Lifetime, Role},
     },
 };

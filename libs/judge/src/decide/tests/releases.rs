@@ -8,7 +8,7 @@ mod starts;
 mod web;
 
 use quorate_crds::{
-    Placement, RejectedParts, Release, ReleaseStage, ReplicaState, RolloutMode, pod_id,
+    Placement, Refuser, RejectedParts, Release, ReleaseStage, ReplicaState, RolloutMode, pod_id,
 };
 use serde_json::{Value, from_value, json};
 
@@ -16,9 +16,8 @@ use self::web::Web;
 use super::*;
 use crate::{
     decide::releases,
-    observed::GateError,
     observed::{
-        Refuser, Reload,
+        GateError, Reload,
         health::{Exit, ExitCause, FirstReady, Incident, PodHealth, PodTemplate, StartTraits},
     },
 };

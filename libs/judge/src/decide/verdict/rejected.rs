@@ -12,7 +12,6 @@ use quorate_crds::{
 };
 
 use super::{good::with_proof, implied_gates::has_failed_for_refusals};
-pub use crate::decide::rejected_changes::{latest_withheld, of_revision};
 use crate::{
     decide::{
         facts::{DecisionInput, Desired, RolloutInputs, Times, Verdict, proofs},

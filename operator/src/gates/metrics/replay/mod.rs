@@ -4,8 +4,9 @@ mod noise;
 
 use std::time::Duration;
 
+use quorate_judge::observed::GateError;
+
 use super::{count::Count, *};
-use crate::gates::GateError;
 
 const COUNTER: &str = "http_requests_total";
 

@@ -1,9 +1,10 @@
 //! Ends that kubelet causes, and what a new operator makes of pods that it has not watched.
 
+use quorate_judge::{decide::pods::Exposure, observed::Pod};
 use serde_json::{Value, json};
 
 use super::{SWITCH, healthy_then, is_blamed, listed, restarted, status, time, trial};
-use crate::{decide::pods::Exposure, observe::pods::read_pod, store::Pod};
+use crate::observe::pods::read_pod;
 
 /// A pod that is listed once, at second 1100.
 fn read(metadata: &Value, container: &Value, status: &Value) -> Option<Pod> {

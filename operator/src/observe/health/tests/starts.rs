@@ -1,16 +1,16 @@
 //! Pods that were created with their content, at second 1000, after others that started in 2 s.
 
 use quorate_crds::StartUp;
-use serde_json::{Value, json};
-
-use super::{SWITCH, listed_with, restarted, status, time, trial};
-use crate::{
+use quorate_judge::{
     decide::{
         facts::Window,
         pods::{Finding, Starts, Trial},
     },
-    store::{Pod, health::Recheck},
+    observed::{Pod, health::Recheck},
 };
+use serde_json::{Value, json};
+
+use super::{SWITCH, listed_with, restarted, status, time, trial};
 
 fn pinned(container: &Value, lists: impl IntoIterator<Item = (i64, Value)>) -> Pod {
     let mut pod = listed_with(&json!({"containers": [container]}), lists);

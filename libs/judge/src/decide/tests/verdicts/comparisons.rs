@@ -1,13 +1,13 @@
 //! What the gate `metrics` of a protected workload does to its bake time, its canary and its
 //! observation period.
 
+use quorate_injection::protection::pacing::Wait;
 use serde_json::{from_value, json};
 
 use super::*;
 use crate::{
     decide::{delivery::halt::canary_wait, verdict::implied_gates},
-    observed::{GateError, GateResult},
-    observed::{GateState, Wait},
+    observed::{GateError, GateResult, GateState},
 };
 
 pub type Problem = fn(String) -> GateError;

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use quorate_injection::protection::restart::RestartCost;
+
 use super::{
     plans::{plan, plan_after},
     *,
@@ -17,7 +19,7 @@ use crate::{
         pods::plain,
     },
     observed::{
-        RestartCost, Succession,
+        Succession,
         plain_pods::{Attempts, PlainPods, Read},
     },
 };
