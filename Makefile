@@ -165,7 +165,7 @@ test-cluster: build-test ## runs the tests on real control planes
 
 test-node: build-test ## runs the tests with real pods on a real node; as root, and installs containerd and other packages by apt-get
 	@$(RUN) --package quorate-tests --package quorate-tour --filter node:: --filter readme:: \
-	  --filter first_hour:: --filter quick_start:: --filter two_pods_share --filter watchers:: --filter drills:: $(MESSAGES)
+	  --filter released:: --filter first_hour:: --filter quick_start:: --filter two_pods_share --filter watchers:: --filter drills:: $(MESSAGES)
 
 .PHONY: drills
 drills: build-test ## makes bad and good changes to real applications, and prints what each costs; as root; DRILLS=TEXT selects the rows that contain it

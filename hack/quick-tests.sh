@@ -7,8 +7,8 @@ cd "$(dirname "$0")/.."
 build=$1
 shift
 left_out=(
-  # The guides take long, and the health checks need Lua.
-  readme:: first_hour:: health_checks::
+  # The guides and the latest release's pages take long, and the health checks need Lua.
+  readme:: released:: first_hour:: health_checks::
   # Random searches.
   _histories:: replay::noise:: counters_stay_exact_while_members_change
   redlock_never_has_two_holders beyond_the_drift_limit

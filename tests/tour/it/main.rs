@@ -8,5 +8,6 @@ mod first_hour;
 mod node_service;
 mod quick_start;
 mod readme;
+mod released;
 mod site;
 mod whole_cluster;
