@@ -11,9 +11,16 @@ use kube::CustomResourceExt;
 
 use crate::bounds;
 
-/// All CRDs, in the order of the API reference.
+/// All CRDs, with the old fields and kinds that stored objects may have.
 #[must_use]
 pub fn crds() -> Vec<CustomResourceDefinition> {
+    let mut crds = current_crds();
+    crate::compat::schemas::extend(&mut crds);
+    crds
+}
+
+/// The CRDs with only their current names, in the order of the API reference.
+pub(crate) fn current_crds() -> Vec<CustomResourceDefinition> {
     let mut crds = vec![
         crate::DistributedConfig::crd(),
         crate::ConfigReplica::crd(),
@@ -32,7 +39,6 @@ pub fn crds() -> Vec<CustomResourceDefinition> {
         visit(schema, bounds::complete);
         start_unobserved(schema);
     }
-    crate::compat::schemas::extend(&mut crds);
     crds
 }
 
