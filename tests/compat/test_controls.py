@@ -6,6 +6,7 @@ import subprocess
 import tempfile
 import unittest
 from pathlib import Path
+from unittest.mock import patch
 from zipfile import ZipFile
 
 import client_go
@@ -20,7 +21,7 @@ import outputs
 import schemas
 import sources
 import yaml
-from compat import ROOT, help_of, in_the_middle
+from compat import ROOT, accept_breaks, help_of, in_the_middle
 from facts import Facts, Json, breaks
 
 SCHEMA = """
@@ -442,6 +443,16 @@ class Controls(unittest.TestCase):
         ]:
             problems = intended.problems({f"{subject}: is gone"}, listed, CHANGELOG)
             self.assertEqual(any("stored data" in one for one in problems), is_stored, subject)
+
+    def test_a_new_release_accepts_the_intended_outputs(self):
+        shown, listed = self.folder / "a/shown.json", self.folder / "breaks.yaml"
+        shown.parent.mkdir()
+        shown.write_text(json.dumps({"gone": {}, "changed": {"value": 1}}))
+        listed.write_text(f"# A comment.{BREAKS}")
+        with patch.multiple("compat", RELEASES=self.folder, BREAKS=listed):
+            accept_breaks({"a": {"changed": {"value": 2}, "new": {}}})
+        self.assertEqual(json.loads(shown.read_text()), {"changed": {"value": 2}})
+        self.assertEqual(listed.read_text(), "# A comment.\nbreaks: []\nharmless: []\n")
 
     def test_a_helm_value_that_is_accepted_and_ignored(self):
         chart = shutil.copytree(helm_values.CHART, self.folder / "chart")
