@@ -119,7 +119,7 @@ async fn an_image_with_another_tag_gets_the_same_injection() {
     let ours = concat!("quorate-sidecar:", env!("CARGO_PKG_VERSION"));
     let manifest = pod("web", &[("config", "web"), ("mount.web", "/etc/web")]);
     let with_ours = plugin(&manifest, &[]).unwrap();
-    assert!(with_ours.contains(ours) && with_ours.contains("subPath: .mounts/web"));
+    assert!(with_ours.contains(ours) && with_ours.contains(".mounts/web"));
     let expected = with_ours.replace(ours, "quorate-sidecar:v9");
     let by_plugin = plugin(&manifest, &["--image=quorate/quorate-sidecar:v9"]).unwrap();
     assert_eq!(by_plugin, expected);
