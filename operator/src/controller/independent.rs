@@ -2,8 +2,8 @@
 //!
 //! 1. Compares the sources with the stored inputs of the published content.
 //! 2. If all changes can go to the pods, stores their inputs.
-//! 3. Otherwise renders each choice of [`quorate_judge::decide::independent`], and checks it like any
-//!    change. The first that passes is desired.
+//! 3. Otherwise renders each choice of [`quorate_judge::decide::independent`], and checks it like
+//!    any change. The first that passes is desired.
 //! 4. If none does, the content of the last rollback is desired, so that it can return.
 //!
 //! Guarantees that partial content is published only after its inputs are stored. Without them, the

@@ -1,4 +1,5 @@
-//! Gathers what [`quorate_judge::decide::sources`] needs, and remembers since when each source waits.
+//! Gathers what [`quorate_judge::decide::sources`] needs, and remembers since when each source
+//! waits.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

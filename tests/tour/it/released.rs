@@ -73,7 +73,8 @@ async fn the_readme_and_the_tutorial_still_work() {
     if !Path::new("/usr/bin/apt-get").exists() {
         return node::skip("the tutorial's image is made of Debian's packages");
     }
-    // The tutorial's namespaces have fixed names, which today's tutorial uses in the shared cluster.
+    // The tutorial's namespaces have fixed names, which today's tutorial uses in the shared
+    // cluster.
     let cluster = site::empty().await;
     site::install(&cluster).await;
     site::add_image(&cluster, "python:3.13-alpine", "python", &[]);
