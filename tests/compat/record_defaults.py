@@ -5,7 +5,7 @@ from pathlib import Path
 
 from cluster import Programs, expect, get, kubectl, until
 from facts import Json
-from record_features import status, until_file, until_status
+from record_features import until_applied, until_file, until_status
 from record_sharing import set_value
 
 OBJECTS = Path(__file__).with_name("defaults.yaml")
@@ -54,16 +54,6 @@ def until_nulls(programs: Programs, password: str) -> None:
         until_file(programs, f"{config}/app.yaml", text, PODS[0])
 
 
-def until_reported(config: str, revision: int) -> None:
-    """Waits until the status says that both pods have this revision."""
-
-    def is_reported() -> bool:
-        found = status(config)
-        return (found.get("revision"), found.get("pods", {}).get("applied")) == (revision, 2)
-
-    until(f"revision {revision} of {config} in both pods", is_reported)
-
-
 def start_sidecars(programs: Programs) -> None:
     """Starts the sidecars of both pods."""
     for pod in PODS:
@@ -76,7 +66,7 @@ def change(programs: Programs) -> None:
     start_sidecars(programs)
     until_nulls(programs, "made-up-1")
     for config in ("approval", "undone"):
-        until_reported(config, 1)
+        until_applied(config, 1, pods=2)
     until_colors(programs, "shortest", "red", "red")
     for config in ("shortest", "approval", "undone"):
         set_value(f"configmap/{config}", "color", "green")
@@ -84,10 +74,10 @@ def change(programs: Programs) -> None:
     until_status("shortest", revision=2)
     until_colors(programs, "approval", "red", "green")
     until_status("approval", phase="Paused")
-    until_reported("undone", 2)
+    until_applied("undone", 2, pods=2)
     programs.plugin("undo undone")
     until_colors(programs, "undone", "red", "red")
-    until_reported("undone", 3)
+    until_applied("undone", 3, pods=2)
 
 
 def fail_once(programs: Programs) -> Json:

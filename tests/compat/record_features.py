@@ -54,14 +54,14 @@ def set_page(text: str) -> None:
     kubectl("patch", "configmap/site", "--patch", json.dumps({"data": {"index.html": text}}))
 
 
-def until_applied(config: str, revision: int) -> None:
-    """Waits until the status says that pod `c` has this revision."""
+def until_applied(config: str, revision: int, pods: int = 1) -> None:
+    """Waits until the status says that so many pods have this revision."""
 
     def is_applied() -> bool:
         found = status(config)
-        return (found.get("revision"), found.get("pods", {}).get("applied")) == (revision, 1)
+        return (found.get("revision"), found.get("pods", {}).get("applied")) == (revision, pods)
 
-    until(f"revision {revision} of {config} in the pod", is_applied)
+    until(f"revision {revision} of {config} in the pods", is_applied)
 
 
 def roll_out(programs: Programs) -> None:

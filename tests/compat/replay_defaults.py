@@ -9,9 +9,8 @@ from record_defaults import (
     start_sidecars,
     until_colors,
     until_nulls,
-    until_reported,
 )
-from record_features import status, until_status
+from record_features import status, until_applied, until_status
 from record_sharing import set_value
 
 # These commands only read, so they must show the values that the release showed.
@@ -49,16 +48,16 @@ def approve(programs: Programs, objects: dict[str, Json]) -> None:
         expect(f"the candidate's {key}", now["candidate"][key], stored["candidate"][key])
     programs.plugin("resume approval")
     until_colors(programs, "approval", "green", "green")
-    until_reported("approval", 2)
+    until_applied("approval", 2, pods=2)
 
 
 def unpin(programs: Programs) -> None:
     """The stored pin keeps the undone change out until it is removed."""
     until_colors(programs, "undone", "red", "red")
-    until_reported("undone", 3)
+    until_applied("undone", 3, pods=2)
     programs.plugin("unpin undone")
     until_colors(programs, "undone", "green", "green")
-    until_reported("undone", 4)
+    until_applied("undone", 4, pods=2)
 
 
 def rotate_beside_the_nulls(programs: Programs) -> None:
