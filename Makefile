@@ -43,7 +43,7 @@ SHARES_BUILD := $(filter dev,$(PROFILE))
 QUICK := $(if $(SHARES_BUILD),debug,quick)
 QUICK_MESSAGES := $(if $(SHARES_BUILD),$(MESSAGES),target/suite/quick-messages.json)
 # The shipped crates, the tour, and the test runner.
-QUICK_PACKAGES := $(addprefix quorate-,crds client http-server local-api injection resolve \
+QUICK_PACKAGES := $(addprefix quorate-,crds client http-server local-api injection protection resolve \
   resolver judge coordination telemetry operator sidecar cli tour suite)
 # After the control plane, because both share packages that are compiled once.
 NODE := tests/cluster/build.sh node >/dev/null

@@ -13,6 +13,7 @@ CRATES = (
     "crds",
     "libs/coordination",
     "libs/injection",
+    "libs/protection",
     "libs/judge",
     "libs/local_api",
     "libs/telemetry",

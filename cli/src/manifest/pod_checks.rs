@@ -11,9 +11,9 @@ use quorate_injection::{
     InjectionProblem, LABEL, Parameters, Request, files, inject,
     parameters::SETTINGS,
     platform,
-    protection::Settings,
     request::{PREFIX, list},
 };
+use quorate_protection::Settings;
 use quorate_resolve::{SourceKind, SourceRef, Sources, required};
 use serde_json::Value;
 

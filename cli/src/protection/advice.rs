@@ -2,7 +2,7 @@
 
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, OutputKind, names::PROTECT};
-use quorate_injection::protection::{Level, Settings};
+use quorate_protection::{Level, Settings};
 use quorate_resolve::workload::{Reference, references};
 use serde_json::Value;
 

@@ -6,7 +6,7 @@ use futures::StreamExt;
 use kube::{ResourceExt, api::ListParams, runtime::watcher::Event};
 use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, WorkloadRef};
-use quorate_injection::protection::Level;
+use quorate_protection::Level;
 
 use super::{Support, argument, describe, read, requested_level};
 use crate::{

@@ -15,7 +15,7 @@ use quorate_crds::{
     ProtectedWorkload, WorkloadKind, WorkloadRef,
     names::{PROTECT, STAMP},
 };
-use quorate_injection::protection::{Level, Settings};
+use quorate_protection::{Level, Settings};
 use quorate_resolve::{
     Keys,
     workload::{Content, Found, MAX_SOURCES, Source, Use, uses_within},

@@ -142,7 +142,7 @@ const fn foreign(names: &'static [&'static str]) -> Row {
     }
 }
 
-/// Annotations that fill the config of a protected workload: [`crate::protection`].
+/// Annotations that fill the config of a protected workload, which `libs/protection` reads.
 const fn setting(
     names: &'static [&'static str],
     pattern: &'static str,
@@ -218,7 +218,7 @@ pub fn variables() -> impl Iterator<Item = &'static str> {
 }
 
 /// Returns the settings of protection, each with its pattern and its message.
-pub fn settings() -> impl Iterator<Item = (&'static str, (&'static str, &'static str))> {
+pub fn protection_settings() -> impl Iterator<Item = (&'static str, (&'static str, &'static str))> {
     TABLE.iter().flat_map(|row| {
         row.names
             .iter()

@@ -21,7 +21,6 @@ pub mod neighbours;
 pub mod parameters;
 pub mod platform;
 pub mod problems;
-pub mod protection;
 pub mod request;
 mod resources;
 pub mod sidecar;
@@ -30,6 +29,7 @@ mod volumes;
 mod warnings;
 pub mod workload;
 
+pub use annotations::protection_settings;
 pub use parameters::Parameters;
 pub use request::{InjectionProblem, LABEL, Request};
 

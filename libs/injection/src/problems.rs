@@ -183,7 +183,9 @@ pub(super) fn problem_if(
     is_invalid.then(|| InjectionProblem::of(annotation, reason))
 }
 
-pub(super) fn matches(text: &str, pattern: &str) -> bool {
+/// Whether a text has the form of a pattern from the table of annotations.
+#[must_use]
+pub fn matches(text: &str, pattern: &str) -> bool {
     thread_local! {
         // No pattern comes from a pod, so their number is fixed.
         static COMPILED: RefCell<BTreeMap<String, Option<Regex>>> = RefCell::default();

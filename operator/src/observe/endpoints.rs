@@ -1,8 +1,8 @@
 //! Reads what a pod offers to gates: its metrics, and a command. Pure.
 
 use kube::api::ObjectMeta;
-use quorate_injection::protection::metrics::{self, SIDECAR_PORT};
 use quorate_judge::observed::Endpoints;
+use quorate_protection::metrics::{self, SIDECAR_PORT};
 use serde::Deserialize;
 
 use super::volumes::PodSpec;

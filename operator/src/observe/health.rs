@@ -14,10 +14,10 @@ use k8s_openapi::{
 };
 use kube::api::ObjectMeta;
 use quorate_crds::head::hex;
-use quorate_injection::protection::bake::{STATUS_DELAY, seconds_to_fail};
 use quorate_judge::observed::health::{
     Exit, ExitCause, Incident, Lifetime, PodHealth, Probes, Readiness,
 };
+use quorate_protection::bake::{STATUS_DELAY, seconds_to_fail};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};

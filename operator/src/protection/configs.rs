@@ -12,12 +12,12 @@ use kube::{
 };
 use quorate_client::{ApiError, found};
 use quorate_crds::{DistributedConfig, ProtectedWorkload, WorkloadKind, WorkloadRef, names};
-use quorate_injection::protection::Level;
 use quorate_judge::{
     Key,
     observed::{Template, TemplateKind},
     status::workload_event,
 };
+use quorate_protection::Level;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 

@@ -9,7 +9,7 @@ use kube::{
 };
 use quorate_client::{ApiError, Raw, error_chain};
 use quorate_crds::names;
-use quorate_injection::protection::Level;
+use quorate_protection::Level;
 use serde_json::Value;
 
 use crate::{api::call, store::Protections};

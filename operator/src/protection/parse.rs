@@ -5,14 +5,13 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use quorate_client::Raw;
 use quorate_crds::{WorkloadKind, WorkloadRef, head::hex, names};
-use quorate_injection::protection::{
-    Settings,
-    pacing::{self, MANAGER},
-    restart::RestartCost,
-    shares_a_volume,
-};
 use quorate_judge::observed::{
     LastWrite, ObservedWorkload, TemplateId, TemplateKind, TemplateVersion, Tool,
+};
+use quorate_protection::{
+    Settings,
+    pacing::{self, MANAGER},
+    restart::{RestartCost, shares_a_volume},
 };
 use quorate_resolve::workload::{field_changes, main_changes, references, uses_within};
 use serde_json::{Value, json};

@@ -4,7 +4,6 @@ use std::{sync::Arc, time::Duration};
 
 use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, RestartState, head::Head};
-use quorate_injection::protection::pacing;
 use quorate_judge::{
     Key,
     decide::{
@@ -17,6 +16,7 @@ use quorate_judge::{
     observed::{HeadSnapshot, ObservedWorkload, TemplateKind, TemplateVersion},
     status::PodEnding,
 };
+use quorate_protection::pacing;
 use quorate_resolve::workload::Content;
 use serde_json::json;
 

@@ -12,12 +12,12 @@ use kube::{
 };
 use quorate_client::{ApiError, Cause, found};
 use quorate_crds::{WorkloadKind, WorkloadRef, names};
-use quorate_injection::protection::{batch, pacing};
 use quorate_judge::{
     Key, Reason,
     observed::{ObservedWorkload, TemplateKind},
     status::workload_event,
 };
+use quorate_protection::{batch, pacing};
 use tokio::time::{Instant, sleep};
 
 use super::{verdict, workload::Workload};

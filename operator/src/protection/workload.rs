@@ -9,8 +9,8 @@ use kube::{
 };
 use quorate_client::{ApiError, found};
 use quorate_crds::WorkloadRef;
-use quorate_injection::protection::pacing;
 use quorate_judge::observed::{ObservedWorkload, TemplateKind, TemplateVersion};
+use quorate_protection::pacing;
 use serde_json::{Value, json};
 
 use super::{parse, record};

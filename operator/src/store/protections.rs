@@ -11,7 +11,6 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 use parking_lot::Mutex;
 use quorate_crds::{ChangedSource, DistributedConfig, WorkloadKind, WorkloadRef, head::Bundle};
-use quorate_injection::protection::Level;
 use quorate_judge::{
     Key,
     observed::{
@@ -21,6 +20,7 @@ use quorate_judge::{
         protections::{HelmRevision, Lack},
     },
 };
+use quorate_protection::Level;
 use quorate_resolve::{
     SourceRef,
     workload::{MAX_SOURCES, Source},

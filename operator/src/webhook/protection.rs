@@ -7,7 +7,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use http::StatusCode;
 use jiff::Timestamp;
 use kube::Client;
-use quorate_injection::protection::OPERATOR_VERSION;
+use quorate_protection::OPERATOR_VERSION;
 use quorate_resolve::workload::is_name;
 use quorate_telemetry::Category;
 use serde_json::{Value, json};

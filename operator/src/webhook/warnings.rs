@@ -6,11 +6,9 @@
 
 use http::StatusCode;
 use quorate_crds::{Rollout, WorkloadKind, names::PROTECT};
-use quorate_injection::{
-    LABEL, Parameters,
-    protection::{Level, Settings, pacing},
-};
+use quorate_injection::{LABEL, Parameters};
 use quorate_judge::status::short_deadline;
+use quorate_protection::{Level, Settings, pacing};
 use serde_json::{Value, json};
 
 use super::review::{answer, check_size, parse};

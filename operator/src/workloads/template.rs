@@ -8,8 +8,8 @@ use k8s_openapi::apimachinery::pkg::{
 };
 use kube::core::Selector;
 use quorate_crds::{WorkloadKind, names, rank};
-use quorate_injection::protection::Settings;
 use quorate_judge::observed::{Availability, Marks, Succession, Template, TemplateKind};
+use quorate_protection::Settings;
 use serde::Deserialize;
 
 use super::variables;

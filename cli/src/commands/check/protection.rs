@@ -10,7 +10,7 @@ use kube::{
 };
 use quorate_client::{ApiError, Cause, list_patiently};
 use quorate_crds::{WorkloadKind, WorkloadRef, names::PROTECT};
-use quorate_injection::protection::{Level, OPERATOR_VERSION, Settings};
+use quorate_protection::{Level, OPERATOR_VERSION, Settings};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 

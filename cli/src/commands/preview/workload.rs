@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use kube::ResourceExt;
 use quorate_crds::DistributedConfig;
-use quorate_injection::protection::{Level, Settings};
+use quorate_protection::{Level, Settings};
 use quorate_resolve::{
     Sources,
     workload::{Live, with_files},

@@ -1,12 +1,10 @@
 //! What protection cannot judge in a workload, and what it costs there. Pure.
 
 use quorate_crds::WorkloadKind;
-use quorate_injection::{
-    protection::{
-        pacing::{OtherOwner, other_owner},
-        restart::{FirstBatch, strategy},
-    },
-    request::list,
+use quorate_injection::request::list;
+use quorate_protection::{
+    pacing::{OtherOwner, other_owner},
+    restart::{FirstBatch, strategy},
 };
 use quorate_resolve::workload::{Content, copies, references};
 use serde::Serialize;

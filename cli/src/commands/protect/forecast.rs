@@ -1,12 +1,10 @@
 //! Predicts what a bad change would meet in a workload, by the operator's own rules. Pure.
 
 use quorate_crds::WorkloadKind;
-use quorate_injection::{
-    protection::{
-        Settings, metrics,
-        restart::{FirstBatch, strategy},
-    },
-    request::list,
+use quorate_injection::request::list;
+use quorate_protection::{
+    Settings, metrics,
+    restart::{FirstBatch, strategy},
 };
 use serde::Serialize;
 use serde_json::Value;

@@ -15,7 +15,7 @@ use quorate_crds::{
     DistributedConfig, WorkloadKind, WorkloadRef,
     names::{PROTECT, PROTECT_RELEASES},
 };
-use quorate_injection::protection::{Level, Settings};
+use quorate_protection::{Level, Settings};
 use quorate_resolve::workload::{Content, Source, Use};
 use serde::Serialize;
 use serde_json::{Value, json};

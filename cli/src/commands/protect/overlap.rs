@@ -5,10 +5,8 @@ use std::collections::BTreeSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::Api;
 use quorate_crds::WorkloadKind;
-use quorate_injection::{
-    protection::{restart::FirstBatch, shares_a_volume},
-    request::list,
-};
+use quorate_injection::request::list;
+use quorate_protection::restart::{FirstBatch, shares_a_volume};
 use quorate_resolve::workload::is_name;
 use serde_json::Value;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_crds::{ProtectedWorkload, Span, names::PROTECT};
-use quorate_injection::protection::Settings;
+use quorate_protection::Settings;
 use quorate_resolve::workload::{Source, is_name};
 use serde::Serialize;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! How much longer a deploy tool waits for a protected Deployment. Pure.
 
 use quorate_crds::{Rollout, Span, WorkloadKind};
-use quorate_injection::protection::{
+use quorate_protection::{
     bake::{self, DEFAULT_SETTLE_TIME},
     pacing,
 };

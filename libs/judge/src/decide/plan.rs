@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use quorate_crds::{RestartState, RestartStatus, WorkloadKind, names};
-use quorate_injection::protection::batch::{self, Batch};
+use quorate_protection::batch::{self, Batch};
 
 use super::{
     delivery::{

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use quorate_crds::{OutputKind, RestartStatus, WorkloadKind};
-use quorate_injection::protection::Level;
+use quorate_protection::Level;
 
 /// The estimated memory that the workloads of one namespace may take.
 pub const TEMPLATE_BUDGET: usize = 4 << 20;

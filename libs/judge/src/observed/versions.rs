@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use quorate_crds::{WorkloadKind, WorkloadRef, head::hex, names};
-use quorate_injection::protection::{Settings, batch::Batch, pacing::Wait, restart::RestartCost};
+use quorate_protection::{Settings, batch::Batch, pacing::Wait, restart::RestartCost};
 use quorate_resolve::workload::{Source, Use};
 use sha2::{Digest, Sha256};
 

@@ -3,7 +3,7 @@
 use kube_core::ResourceExt;
 use quorate_crds::{DistributedConfig, WorkloadRef, names};
 
-use quorate_injection::protection::Level;
+use quorate_protection::Level;
 
 use crate::{
     decide::delivery::pin::workloads,

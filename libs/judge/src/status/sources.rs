@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use quorate_crds::{ChangedSource, DistributedConfig, Span, WorkloadKind, head::Head};
-use quorate_injection::protection::pacing::Wait;
+use quorate_protection::pacing::Wait;
 use quorate_resolve::workload::{Content, Live, Source};
 
 use super::{

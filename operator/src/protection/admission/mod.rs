@@ -20,8 +20,8 @@ use quorate_client::{ApiError, found};
 use quorate_crds::{
     DistributedConfig, ProtectedWorkload, WorkloadKind, WorkloadRef, head::Head, names,
 };
-use quorate_injection::protection::Level;
 use quorate_judge::observed::ObservedWorkload;
+use quorate_protection::Level;
 use quorate_resolve::workload::is_name;
 use serde_json::{Value, json};
 

@@ -6,7 +6,6 @@
 use futures::future::OptionFuture;
 use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, WorkloadRef};
-use quorate_injection::protection::Level;
 use quorate_judge::{
     decide::{
         delivery::halt,
@@ -15,6 +14,7 @@ use quorate_judge::{
     },
     observed::{ObservedWorkload, TemplateId, TemplateVersion},
 };
+use quorate_protection::Level;
 use serde_json::{Value, json};
 
 use super::{

@@ -1,8 +1,8 @@
 //! What one write does to a workload, and what it must leave of a canary. Pure.
 
 use quorate_crds::names::{FAILED_TEMPLATE, STAMP};
-use quorate_injection::protection::{batch, pacing};
 use quorate_judge::observed::{TemplateId, Writer};
+use quorate_protection::{batch, pacing};
 use serde_json::{Value, json};
 
 use crate::protection::parse::{identify, pod_template};

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use quorate_crds::WorkloadKind;
-use quorate_injection::protection::{
+use quorate_protection::{
     Level, Settings,
     restart::{FirstBatch, RestartCost},
 };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crds::{DistributedConfig, WorkloadKind, WorkloadRef, names::PROTECT};
-use quorate_injection::protection::Level;
+use quorate_protection::Level;
 use quorate_resolve::workload::{Source, Use, uses_within};
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -4,7 +4,7 @@
 //! keeps serving meanwhile, and on content with which those pods have started.
 
 use quorate_crds::{RestartStatus, head::Head};
-use quorate_injection::protection::restart::RestartCost;
+use quorate_protection::restart::RestartCost;
 use quorate_resolve::workload::Source;
 
 use crate::{

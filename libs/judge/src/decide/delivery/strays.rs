@@ -12,7 +12,7 @@
 //! miss their copies too.
 
 use quorate_crds::head::Head;
-use quorate_injection::protection::restart::RestartCost;
+use quorate_protection::restart::RestartCost;
 
 use super::{halt, replace::Replacement, rotation};
 use crate::{

@@ -5,7 +5,7 @@
 
 use jiff::Timestamp;
 use quorate_crds::{Rollout, Span, head::Head};
-use quorate_injection::protection::bake;
+use quorate_protection::bake;
 
 use super::proofs;
 

@@ -21,7 +21,7 @@ pub mod usual_exits;
 mod victims;
 
 use quorate_crds::{ActiveRollout, IntOrPercent, Rollout, Span, Strategy, head::Head};
-use quorate_injection::protection::bake;
+use quorate_protection::bake;
 
 use super::facts::{Arrival, RolloutInputs, Times, Window, proofs};
 use crate::observed::Pod;

@@ -12,7 +12,7 @@
 //! time, in which the gates that it had failed have seen it work.
 
 use quorate_crds::{Gate, RollbackCause, Rollout, head::Head};
-use quorate_injection::protection::pacing::Wait;
+use quorate_protection::pacing::Wait;
 
 use super::{Exposure, Finding, Groups, OldSide, Stage};
 use crate::{

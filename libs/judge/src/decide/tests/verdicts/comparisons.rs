@@ -1,7 +1,7 @@
 //! What the gate `metrics` of a protected workload does to its bake time, its canary and its
 //! observation period.
 
-use quorate_injection::protection::pacing::Wait;
+use quorate_protection::pacing::Wait;
 use serde_json::{from_value, json};
 
 use super::*;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_injection::protection::restart::RestartCost;
+use quorate_protection::restart::RestartCost;
 
 use super::{
     plans::{plan, plan_after},

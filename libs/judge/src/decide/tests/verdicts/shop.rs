@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use quorate_crds::{Placement, Proof, RestartState, RestartStatus, StartUp};
-use quorate_injection::protection::{Settings, batch::Batch, pacing::Wait};
+use quorate_protection::{Settings, batch::Batch, pacing::Wait};
 use serde_json::{from_value, json};
 
 use super::super::*;
@@ -98,7 +98,7 @@ impl Shop {
                 generation: 1,
                 configs: Vec::new(),
                 shares_a_volume: false,
-                restart_cost: quorate_injection::protection::restart::RestartCost::Nothing,
+                restart_cost: quorate_protection::restart::RestartCost::Nothing,
                 template: TemplateId {
                     stamp: Some("2".into()),
                     code: "image-a".into(),

@@ -1,13 +1,13 @@
 //! What a restart does to a workload's service.
 
 use quorate_crds::{IntOrPercent, WorkloadKind};
+use quorate_injection::request::list;
 use serde_json::Value;
 
 use super::{
     batch::{self, Limit},
-    pacing, shares_a_volume,
+    pacing,
 };
-use crate::request::list;
 
 /// The strategy of any kind of workload.
 #[must_use]
@@ -111,6 +111,15 @@ fn listens_without_a_probe(template: &Value) -> bool {
             .any(|container| !container[field].is_null())
     };
     any_has("ports") && !any_has("readinessProbe") && !any_has("startupProbe")
+}
+
+/// Whether the pods of a template have a volume in common that they can write to.
+#[must_use]
+pub fn shares_a_volume(pods: &Value) -> bool {
+    let volumes = list(&pods["spec"]["volumes"]).iter();
+    let mut sources = volumes
+        .flat_map(|volume| ["persistentVolumeClaim", "hostPath", "nfs"].map(|kind| &volume[kind]));
+    sources.any(|source| source.is_object() && source["readOnly"] != true)
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
 use super::*;
-use crate::protection::batch::wanted;
+use crate::batch::wanted;
 
 #[test]
 fn only_a_field_that_nobody_manages_may_wait() {

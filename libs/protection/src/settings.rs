@@ -1,11 +1,4 @@
-//! Reads the annotations of a protected workload that fill its generated config. The modules have
-//! the rules that the operator applies, and that the plugin predicts with.
-
-pub mod bake;
-pub mod batch;
-pub mod metrics;
-pub mod pacing;
-pub mod restart;
+//! Reads the annotations of a protected workload that fill its generated config.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,9 +6,8 @@ use quorate_crds::{
     ProtectedWorkload, Span, WorkloadRef,
     names::{PROTECT, PROTECT_RELEASES},
 };
+use quorate_injection::{problems::matches, protection_settings};
 use serde_json::{Value, json};
-
-use super::{annotations, problems::matches};
 
 /// The annotation in which the webhook answers a dry run with the operator's version.
 pub const OPERATOR_VERSION: &str = "quorate.io/operator-version";
@@ -81,7 +73,7 @@ impl Settings {
             level: values(PROTECT).into_iter().flatten().find_map(Level::parse),
             ..Self::default()
         };
-        for (name, (pattern, message)) in annotations::settings() {
+        for (name, (pattern, message)) in protection_settings() {
             let mut given = values(name).into_iter().flatten();
             let Some(value) = given.find(|value| !value.is_empty()) else {
                 continue;
@@ -163,15 +155,6 @@ fn address(value: &str, default_path: &str) -> Option<(u16, String)> {
     let (port, path) = value.split_once('/').unwrap_or((value, default_path));
     let port = port.parse().ok()?;
     (path.len() < MAX_PATH).then(|| (port, format!("/{path}")))
-}
-
-/// Whether the pods of a template have a volume in common that they can write to.
-#[must_use]
-pub fn shares_a_volume(pods: &serde_json::Value) -> bool {
-    let volumes = crate::request::list(&pods["spec"]["volumes"]).iter();
-    let mut sources = volumes
-        .flat_map(|volume| ["persistentVolumeClaim", "hostPath", "nfs"].map(|kind| &volume[kind]));
-    sources.any(|source| source.is_object() && source["readOnly"] != true)
 }
 
 #[cfg(test)]
