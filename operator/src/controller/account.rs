@@ -24,7 +24,7 @@ use quorate_resolve::{
 use tokio::{task::spawn_blocking, time::timeout};
 
 use super::{report::delivery_inputs, resolve::resolve, run::Run};
-use crate::{Operator, observe::releases::Reader, protection, revisions};
+use crate::{Operator, observe::deploy_tools::Reader, protection, revisions};
 
 /// How long a status waits for the revision that a change is compared with.
 const READ_LIMIT: Duration = Duration::from_secs(2);

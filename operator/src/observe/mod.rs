@@ -3,6 +3,7 @@
 //! Calls the API server.
 
 pub mod configs;
+pub mod deploy_tools;
 mod endpoints;
 mod guards;
 mod head;
@@ -14,7 +15,6 @@ mod past;
 mod pinned;
 mod pod_reader;
 pub mod pods;
-pub mod releases;
 mod reporting_pods;
 mod scope;
 pub mod selected;

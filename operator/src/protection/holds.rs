@@ -18,9 +18,9 @@ use quorate_judge::{
         sources::{
             Comparison, Hold, Holds,
             choose::Occasion,
+            deploy_tools::Moment,
             pace::{Pace, SharedChange, keep_together},
             rejected,
-            releases::Moment,
         },
     },
     observed::{
@@ -32,7 +32,7 @@ use quorate_judge::{
 use quorate_resolve::workload::{Content, Source};
 
 use super::{record, restored};
-use crate::{Operator, observe::releases::Reader, revisions};
+use crate::{Operator, observe::deploy_tools::Reader, revisions};
 
 /// The most bytes of a content that is kept between runs.
 const MAX_CACHED: usize = 64 << 10;

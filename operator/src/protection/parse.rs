@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::verdict;
-use crate::{observe::releases, workloads::template};
+use crate::{observe::deploy_tools, workloads::template};
 
 /// The most differences that are named of a version.
 const MAX_DIFFERENCES: usize = 8;
@@ -59,7 +59,7 @@ pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<O
         wait: pacing::wait(&object).filter(|_| reference.kind == WorkloadKind::Deployment),
         versions: Vec::new(),
         settings: Settings::of(&object),
-        deployer: releases::deployer(&object["metadata"]),
+        deployer: deploy_tools::deployer(&object["metadata"]),
         shown: verdict::shown(&object),
     })
 }

@@ -14,9 +14,9 @@ mod independence;
 mod nodes;
 mod notices;
 mod outputs;
+mod pod_specs;
 mod pods;
 mod protection;
-mod releases;
 mod requests;
 mod restart_limits;
 mod returns;
@@ -60,11 +60,11 @@ pub use independence::{Independence, ValueState};
 pub use nodes::node_warning;
 pub use notices::Notice;
 pub use outputs::{add_output_writers, live_outputs, with_rejected_outputs};
+pub use pod_specs::with_releases;
 pub use protection::{
     on_workload, reference, refusal_event, with_leftovers, with_restart, workload_event,
     workload_verdict,
 };
-pub use releases::with_releases;
 pub use restart_limits::restart_limits;
 pub use returns::RETURNED;
 pub use run::RunState;
@@ -223,7 +223,7 @@ pub fn new_status(
             } = &head.rollout_state;
             status.revision = Some(head.revision);
             status.hash = Some(head.hash.clone());
-            let is_final = !releases::is_verdict_open(inputs.conditions, head);
+            let is_final = !pod_specs::is_verdict_open(inputs.conditions, head);
             status.rolled_back =
                 (rolled_back.as_ref().filter(|_| is_final)).map(|entry| entry.revision);
             status.superseded = *superseded;

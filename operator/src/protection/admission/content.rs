@@ -15,8 +15,8 @@ use quorate_judge::{
         sources::{
             Comparison, Hold, Holds,
             choose::{NewVersion, Occasion, keep_copies},
+            deploy_tools::Moment,
             rejected,
-            releases::Moment,
         },
     },
     observed::{ObservedWorkload, SourceSnapshot, TemplateId},
@@ -31,7 +31,7 @@ use serde_json::{Value, json};
 use super::{Admission, write::Edit};
 use crate::{
     compat,
-    observe::{fetch, releases},
+    observe::{deploy_tools, fetch},
     protection::{copies::CopyError, parse},
 };
 
@@ -193,7 +193,7 @@ impl Admission<'_> {
             Some((source, *sources.writes.get(&source.within(self.namespace))?))
         });
         let writes: Vec<_> = writes.collect();
-        let reader = releases::Reader {
+        let reader = deploy_tools::Reader {
             client: self.client,
             namespace: self.namespace,
             deployer: &template.workload.deployer,

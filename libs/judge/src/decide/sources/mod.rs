@@ -7,13 +7,13 @@
 //! | A source is held | Module |
 //! |---|---|
 //! | After its change was rolled back | [`rejected`] |
-//! | While its release has yet to reach the workload, or has failed | [`releases`] |
+//! | While its release has yet to reach the workload, or has failed | [`deploy_tools`] |
 //! | While another workload tries it first, or while it keeps changing | [`pace`] |
 
 pub mod choose;
+pub mod deploy_tools;
 pub mod pace;
 pub mod rejected;
-pub mod releases;
 
 use std::collections::{BTreeMap, BTreeSet};
 

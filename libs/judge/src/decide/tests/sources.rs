@@ -6,8 +6,9 @@ use quorate_resolve::workload::{Content, Source, Use, copies, origin};
 use super::*;
 use crate::{
     decide::sources::{
-        Comparison, Hold, rejected as memory,
-        releases::{Moment, Releases, Step, StepStage},
+        Comparison, Hold,
+        deploy_tools::{DeployTool, Moment, Step, StepStage},
+        rejected as memory,
     },
     observed::{SourceWrite, Writer},
 };
@@ -270,15 +271,15 @@ fn a_source_waits_for_the_release_that_wrote_it() {
         };
         all.iter().map(step).collect()
     };
-    let helm = |all: &[(StepStage, i64)]| Releases {
+    let helm = |all: &[(StepStage, i64)]| DeployTool {
         helm: steps(all),
-        ..Releases::default()
+        ..DeployTool::default()
     };
-    let hooks = |all: &[(StepStage, i64)]| Releases {
+    let hooks = |all: &[(StepStage, i64)]| DeployTool {
         hooks: steps(all),
-        ..Releases::default()
+        ..DeployTool::default()
     };
-    let with_config = |all| Releases {
+    let with_config = |all| DeployTool {
         helm: steps(&[(Pending, 99)]),
         wait_for_config: true,
         ..hooks(all)

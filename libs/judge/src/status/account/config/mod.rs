@@ -40,7 +40,7 @@ use crate::{
     status::{
         ConditionSet, DeliveryInputs, Findings, Independence, count, grounds,
         health::{self, Troubles},
-        releases, truncated,
+        pod_specs, truncated,
     },
 };
 
@@ -140,7 +140,7 @@ impl Facts<'_> {
         let of_release = self
             .head()
             .filter(|_| self.conditions.reason != Reason::RolloutProgressing)
-            .and_then(|head| releases::next_step(self.config, head, self.inputs));
+            .and_then(|head| pod_specs::next_step(self.config, head, self.inputs));
         let next = of_release.or(next);
         let account = Account {
             serving: outputs::serving(self, readers.len())
@@ -160,7 +160,7 @@ impl Facts<'_> {
                 history
             },
             pin,
-            way_back: (self.head()).and_then(|head| releases::way_back(self.config, head)),
+            way_back: (self.head()).and_then(|head| pod_specs::way_back(self.config, head)),
             users: users::count(self).map(Box::new),
             uses: uses::files(self, &reading, &readers),
             ..builder.begin(subject)
@@ -371,7 +371,7 @@ impl Facts<'_> {
             .map(|(found, head)| found.notes(head, shown.map(|last| last.revision)));
         let is_withheld = !self.is_published() && reading.about != About::Rejected;
         let of_releases = (self.head())
-            .map(|head| releases::notes(self.config, head, (self.inputs, is_withheld)));
+            .map(|head| pod_specs::notes(self.config, head, (self.inputs, is_withheld)));
         all.into_iter()
             .flatten()
             .chain(of_releases.into_iter().flatten().take(MAX_RELEASE_NOTES))

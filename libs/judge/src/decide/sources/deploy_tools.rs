@@ -36,7 +36,7 @@ pub enum StepStage {
 
 /// What shows of the tool that deploys a workload.
 #[derive(Clone, Debug, Default)]
-pub struct Releases {
+pub struct DeployTool {
     /// The revisions of its Helm release, oldest first.
     pub helm: Vec<Step>,
     /// The hooks that may come before the workload, oldest first.
@@ -71,7 +71,7 @@ impl Moment {
     }
 }
 
-impl Releases {
+impl DeployTool {
     /// Whether Helm is at work on the release.
     #[must_use]
     pub fn is_pending(&self, moment: Moment) -> bool {

@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::{batch::v1::Job, core::v1::Secret};
 use kube::{Api, Client, Resource, api::ListParams, core::PartialObjectMeta};
 use quorate_judge::{
-    decide::sources::releases::{Releases, Step, StepStage},
+    decide::sources::deploy_tools::{DeployTool, Step, StepStage},
     observed::{Deployer, Writer, protections::HelmRevision},
 };
 use quorate_resolve::workload::is_name;
@@ -30,10 +30,10 @@ pub struct Reader<'a> {
 
 impl Reader<'_> {
     /// Reads what the changes of these writers depend on. What cannot be read holds nothing.
-    pub async fn read(&self, writers: &[Writer]) -> Releases {
-        let mut releases = Releases {
+    pub async fn read(&self, writers: &[Writer]) -> DeployTool {
+        let mut releases = DeployTool {
             wait_for_config: self.wait_for_config,
-            ..Releases::default()
+            ..DeployTool::default()
         };
         let is_by_helm = writers.contains(&Writer::Helm) || writers.contains(&Writer::HelmHook);
         if is_by_helm {
