@@ -8,7 +8,7 @@ use quorate_judge::{
     Key,
     decide::{
         delivery::rotation,
-        facts::{PinnedPod, RolloutInputs, Times},
+        facts::{PodRow, RolloutInputs, Times},
         pods::{self, Baseline, Exposure, Groups, OldSide},
         verdict::{
             baseline::{Answers, digest},
@@ -235,10 +235,8 @@ fn subjects(
         .collect();
     let has_started = new.iter().any(|pod| pod.health.origin.is_some());
     let old = if inputs.workload.is_some() {
-        let old = inputs.staying_pinned().filter(|pinned| !pinned.has(head));
-        rotation::witnesses(head, old)
-            .map(|pinned| &pinned.pod)
-            .collect()
+        let old = inputs.pods.staying_fixed().filter(|row| !row.has(head));
+        rotation::witnesses(head, old).map(|row| &row.pod).collect()
     } else {
         groups.old.clone()
     };
@@ -273,14 +271,14 @@ fn controls<'a>(groups: &Groups<'a>, head: &Head, inputs: &'a RolloutInputs) -> 
         return groups.old.iter().copied().filter(|pod| pod.ready).collect();
     }
     let is_trial = groups.began.is_some();
-    let is_control = |pinned: &&PinnedPod| {
+    let is_control = |row: &&PodRow| {
         let is_old = if is_trial {
-            !pinned.has(head)
+            !row.has(head)
         } else {
-            pinned.has(head) && pinned.is_current
+            row.has(head) && row.is_current()
         };
-        is_old && pinned.pod.ready && inputs.is_proven(pinned, head)
+        is_old && row.pod.ready && inputs.is_proven(row, head)
     };
-    let controls = rotation::witnesses(head, inputs.staying_pinned().filter(is_control));
-    controls.map(|pinned| &pinned.pod).collect()
+    let controls = rotation::witnesses(head, inputs.pods.staying_fixed().filter(is_control));
+    controls.map(|row| &row.pod).collect()
 }

@@ -29,7 +29,7 @@ pub(super) fn warning(
     }
     let gates = with_implied(&rollout.gates, inputs);
     let (gate, rules) = (gates.iter()).find_map(|gate| Some((gate, gate.metrics.as_ref()?)))?;
-    let pod = inputs.pods.iter().find(|pod| {
+    let pod = inputs.pods.followers().find(|pod| {
         let declares = (pod.health.endpoints.as_ref()).is_some_and(|of| of.metrics.is_some());
         let works = !pod.terminating && Exposure { pod, since: 0 }.works();
         works && (declares || rules.port.is_some())

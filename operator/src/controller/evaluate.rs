@@ -60,6 +60,7 @@ pub(super) async fn decide_run(
             inputs: &inputs,
         };
         let decision = decide(&context);
+        tracing::debug!(config = %key, rule = ?decision.rule, action = decision.action.name(), "decided");
         if let Some(progress) = &decision.progress
             && let Some(mut step_state) = pods::last_step(store, config, snapshot)
         {

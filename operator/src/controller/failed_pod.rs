@@ -67,14 +67,14 @@ pub(super) async fn keep(
     };
     let inputs = pods::rollout_inputs(&operator.store, config, snapshot);
     let is_halted = snapshot.head().is_some_and(|head| head.hash == *hash);
-    let tried = (inputs.pinned.iter())
-        .filter(|pinned| pinned.hash.as_ref() == Some(hash))
-        .filter(|pinned| pinned.is_current || !is_halted)
-        .map(|pinned| &pinned.pod);
+    let tried = (inputs.pods.fixed())
+        .filter(|row| row.hash() == Some(hash))
+        .filter(|row| row.is_current() || !is_halted)
+        .map(|row| &row.pod);
     // A pod with a sidecar stays with its log, unless the operator has the rights to evict it.
     let may_evict = operator.store.templates(&Key::of(&**config), &[]).is_ok();
     let victims = inputs.victims.as_ref().filter(|_| may_evict);
-    let harmed = (inputs.pods.iter())
+    let harmed = (inputs.pods.followers())
         .filter(|pod| victims.is_some_and(|victims| victims.has(&pod.uid)))
         .filter(|pod| !pod.ready || pod.health.crashes() > 0);
     let worst = tried

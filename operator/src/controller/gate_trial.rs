@@ -64,10 +64,7 @@ async fn run(
         tracing::debug!(config = %key, %error, "the gates are tried on the pods as last listed");
     }
     let inputs = pods::rollout_inputs(store, config, snapshot);
-    let all = inputs
-        .pods
-        .iter()
-        .chain(inputs.pinned.iter().map(|of| &of.pod));
+    let all = inputs.pods.taking_part();
     let (ready, unready): (Vec<&Pod>, Vec<&Pod>) =
         (all.filter(|pod| !pod.terminating)).partition(|pod| pod.ready);
     let (rollout, mut gates) = (rollout_of(&config.spec), Vec::new());

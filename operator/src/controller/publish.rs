@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use quorate_crds::{ConfigRef, DistributedConfig, Rollout, head::Head, names};
 use quorate_judge::{
     Key,
-    decide::{Action, ApplyOutcome, Desired, RestoreReason, facts::Preliminary},
+    decide::{Action, ApplyOutcome, Decision, Desired, RestoreReason, Rule, facts::Preliminary},
     observed::{HeadSnapshot, ObservedCandidate, ObservedHead, SourceSnapshot, key_of},
     status,
 };
@@ -163,7 +163,7 @@ pub(super) async fn publish(
                 .observe(triggered_at.elapsed().as_secs_f64());
         }
     };
-    let rollout_end = rollout_end(&snapshot, &decision.action);
+    let rollout_end = rollout_end(&decision);
     // Independent values follow older content at once, since its password may be revoked.
     let is_restored = matches!(
         decision.action,
@@ -384,22 +384,28 @@ fn unknown_configs(
     (!problems.is_empty()).then_some(Problems(problems))
 }
 
-/// How the action ends the active rollout: the metric's label, or `None`.
-fn rollout_end(snapshot: &HeadSnapshot, action: &Action) -> Option<&'static str> {
-    let ObservedHead::Owned(published) = &snapshot.observed else {
-        return None;
-    };
-    match action {
-        Action::Restore {
-            reason: RestoreReason::Rejected(_),
-            ..
-        } => Some("rolled_back"),
-        _ if published.head.rollout_state.rollout.is_none() => None,
-        Action::PublishCandidate => Some("accepted"),
-        Action::UpdateRollout(next) if next.rollout.is_none() && next.rolled_back.is_some() => {
+/// How the decision ends a trial: the metric's label, or `None`.
+const fn rollout_end(decision: &Decision) -> Option<&'static str> {
+    match (&decision.action, decision.rule) {
+        (Action::Relist, _) => None,
+        (
+            Action::Restore {
+                reason: RestoreReason::Rejected(_),
+                ..
+            },
+            _,
+        )
+        | (_, Rule::CandidateFails | Rule::ReleaseHalted | Rule::CandidateTimesOut) => {
             Some("rolled_back")
         }
-        Action::UpdateRollout(next) if next.rollout.is_none() => Some("superseded"),
+        (_, Rule::CandidateAccepted) => Some("accepted"),
+        (
+            _,
+            Rule::CandidateSuperseded
+            | Rule::CandidateUnwanted
+            | Rule::RolloutOverruled
+            | Rule::PublishedRevisionFails,
+        ) => Some("superseded"),
         _ => None,
     }
 }

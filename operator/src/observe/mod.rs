@@ -5,6 +5,7 @@
 pub mod configs;
 pub mod deploy_tools;
 mod endpoints;
+mod fixed_content;
 mod guards;
 mod head;
 mod health;
@@ -12,8 +13,8 @@ mod jobs;
 mod listed_heads;
 pub mod logs;
 mod past;
-mod pinned;
 mod pod_reader;
+mod pod_table;
 pub mod pods;
 mod reporting_pods;
 mod scope;

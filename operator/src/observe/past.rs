@@ -7,13 +7,13 @@ use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, GateStatus, RestartStatus, Strategy};
 use quorate_judge::{
     decide::{
-        facts::{EvictedPod, proofs, rollout_of},
+        facts::{Runs, proofs, rollout_of},
         pods::History,
     },
     observed::{GateState, HeadSnapshot, ObservedWorkload, Pod, ReplicaReport},
 };
 
-use super::pinned;
+use super::fixed_content;
 
 /// Completes a pod that follows the head.
 pub(super) fn add(
@@ -66,30 +66,29 @@ fn add_well_at(pod: &mut Pod, snapshot: &HeadSnapshot) {
         .filter(|at| pod.health.created_at < *at);
 }
 
-/// An evicted pod with the revision that it had, if that is known and can still matter.
-pub(super) fn evicted(
-    mut pod: Pod,
+/// The revision that an evicted pod had, if that is known and can still matter.
+pub(super) fn before_eviction(
+    pod: &mut Pod,
     report: Option<&ReplicaReport>,
     snapshot: &HeadSnapshot,
     workload: Option<&ObservedWorkload>,
-) -> Option<EvictedPod> {
+) -> Option<Runs> {
     let head = snapshot.head()?;
-    if pod.health.origin.is_none() {
+    let Some(origin) = &pod.health.origin else {
         let report = report?;
-        add_well_at(&mut pod, snapshot);
-        return Some(EvictedPod {
+        add_well_at(pod, snapshot);
+        return Some(Runs::Ended {
             revision: report.reload.revision.or(report.running_revision)?,
             since: report.switched_at()?,
-            pod,
         });
-    }
+    };
     // Content that returns must not be blamed for its last try.
     let is_new = pod.health.incidents.last()?.from >= head.decided_at.as_second();
-    let pinned = pinned::with_content(pod, snapshot, workload)?;
-    (is_new && pinned.has(head)).then_some(EvictedPod {
+    let content = fixed_content::of_origin(origin, snapshot, workload)?;
+    let has_head = content.has_current_code && content.hash.as_ref() == Some(&head.hash);
+    (is_new && has_head).then_some(Runs::Ended {
         revision: head.revision,
-        since: pinned.pod.health.created_at,
-        pod: pinned.pod,
+        since: pod.health.created_at,
     })
 }
 

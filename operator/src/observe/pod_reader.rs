@@ -12,7 +12,7 @@ use quorate_judge::{
 };
 
 use super::{
-    health, pinned,
+    fixed_content, health,
     pods::{PodObject, read_pod},
 };
 use crate::store::Store;
@@ -56,7 +56,7 @@ impl<'a> PodReader<'a> {
         if object.annotations().contains_key(&pin) && !is_reporting
             || config.spec.workload.is_some()
         {
-            pod.health.origin = Some(Box::new(pinned::origin(object, &pin)));
+            pod.health.origin = Some(Box::new(fixed_content::origin(object, &pin)));
         }
         if pod.health.lifetime == Lifetime::Evicted {
             return is_gated.then_some(pod);

@@ -22,12 +22,12 @@ use quorate_judge::{
     Key,
     decide::{
         delivery::pin,
-        facts::{ProtectedFacts, RestartOutcome, RolloutInputs, Times, Verdict, rollout_of},
+        facts::{ProtectedFacts, RestartOutcome, RolloutInputs, Runs, Times, Verdict, rollout_of},
         interpret,
         verdict::good,
     },
     observed::{
-        Assessment, Checks, Delivery, HeadSnapshot, ObservedCandidate, ObservedHead, Pod,
+        Assessment, Checks, Delivery, HeadSnapshot, ObservedCandidate, ObservedHead, Part, Pod,
         health::Lifetime, target_of,
     },
 };
@@ -36,9 +36,9 @@ use tokio::time::Instant;
 use super::{
     guards,
     health::{self, PodStatus},
-    jobs, past, pinned,
+    jobs, past,
     pod_reader::PodReader,
-    reporting_pods, shut_out, starting_pods,
+    pod_table, reporting_pods, shut_out,
     volumes::PodSpec,
     watches::parse_replica,
     workload_pods,
@@ -67,19 +67,9 @@ pub fn rollout_inputs(
     let key = Key::of(config);
     let mut replicas = store.replicas(&key);
     let protection = store.protections.get(&key);
+    let mut pods = pod_table::of(store, config, snapshot, &protection, &replicas);
     let workload = protection.workload;
-    let (evicted, living): (Vec<_>, Vec<_>) =
-        (store.pods(&key).into_iter()).partition(|pod| pod.health.lifetime == Lifetime::Evicted);
-    let evicted = evicted.into_iter().filter_map(|pod| {
-        let report = replicas.get(&pod.uid);
-        past::evicted(pod, report, snapshot, workload.as_deref())
-    });
-    let evicted = evicted.collect();
-    let (pinned, mut pods): (Vec<_>, Vec<_>) =
-        (living.into_iter()).partition(|pod| pod.health.origin.is_some());
     let protected = ProtectedFacts {
-        shut_out: pinned::shut_out(&pinned, workload.as_deref()),
-        standbys: Vec::new(),
         plain: protection.plain,
         is_by_label: is_generated(config)
             && workload
@@ -93,26 +83,7 @@ pub fn rollout_inputs(
         running_hook: protection.running_hook,
         peer_has_secret_since: protection.peer_has_secret_since,
     };
-    let pinned = pinned
-        .into_iter()
-        .filter(|_| workload.is_some() == config.spec.workload.is_some());
-    let pinned = pinned.filter_map(|pod| pinned::with_content(pod, snapshot, workload.as_deref()));
-    let pinned = pinned
-        .map(|pinned| pinned::with_restored(pinned, &protection.restored))
-        .map(|pinned| pinned::with_read(pinned, &protected.plain, workload.as_deref()))
-        .collect();
-    if config.spec.selector.is_none() {
-        pods.retain(|pod| replicas.contains_key(&pod.uid));
-    }
-    let canary = snapshot
-        .active_rollout()
-        .filter(|active| active.mode.step().is_some());
-    pods.retain(|pod| {
-        let tried = canary.zip(replicas.get(&pod.uid));
-        pod.health.lifetime != Lifetime::Succeeded
-            || tried.is_some_and(|(active, report)| report.refers_to(&active.proposal))
-    });
-    let living: BTreeSet<&String> = pods.iter().map(|pod| &pod.uid).collect();
+    let living: BTreeSet<&String> = pods.followers().map(|pod| &pod.uid).collect();
     replicas.retain(|uid, _| living.contains(uid));
     // A forged stamp must not exhaust the clock.
     let now = Timestamp::now();
@@ -121,7 +92,6 @@ pub fn rollout_inputs(
             report.lamport = 0;
         }
     }
-    let oldest_starting_pod = store.starting_pods.oldest_of(&key);
     let volume_pods = store.volume_pods(&key).into_iter();
     let notified_revisions = volume_pods
         .filter_map(|pod| Some((pod.uid.clone(), pod.notified_revision(&key.name)?)))
@@ -144,25 +114,22 @@ pub fn rollout_inputs(
         .any(|(restart, head)| restart.state == RestartState::Held && restart.hash == head.hash);
     // The pods of a protected workload speak for themselves.
     restarts.retain(|_| config.spec.workload.is_none());
-    for pod in &mut pods {
-        let report = replicas.get(&pod.uid);
-        past::add(pod, report, (config, snapshot), &restarts);
+    for row in pods
+        .rows
+        .iter_mut()
+        .filter(|row| matches!(row.runs, Runs::Files))
+    {
+        let report = replicas.get(&row.pod.uid);
+        past::add(&mut row.pod, report, (config, snapshot), &restarts);
     }
     let health = snapshot.head().map(|head| &head.rollout_state.health);
     let last_change = store.last_change(&key);
     let mut inputs = RolloutInputs {
         protected,
         pods,
-        evicted,
-        without_access: starting_pods::without_access(store, config),
         victims: health.and_then(|health| health.victims.clone()),
         has_lost_pods: store.has_lost_pods(&key),
-        has_starting_pods: oldest_starting_pod.is_some(),
-        oldest_starting_pod,
-        starting: store.starting_pods.templates(config),
-        waiting_pods: 0,
-        away: Vec::new(),
-        jobs: jobs::known(store, config),
+        oldest_starting_pod: store.starting_pods.oldest_of(&key),
         guards: guards::of(store, &key),
         compares_error_rates: config
             .spec
@@ -171,7 +138,6 @@ pub fn rollout_inputs(
             .is_some_and(Rollout::has_default_steps),
         replicas,
         notified_revisions,
-        pinned,
         is_held: is_held && workload.is_some(),
         has_waiting_tool: protection.has_waiting_tool,
         workload,
@@ -491,6 +457,7 @@ pub(super) fn read_pod(pod: &PodObject, steps: &[Step], now: Timestamp) -> Optio
         terminating: is_leaving || has_succeeded || is_evicted,
         placement: Placement::for_steps(steps, pod.labels(), pod.spec.node_name.as_ref()),
         health,
+        part: Part::default(),
     })
 }
 

@@ -11,7 +11,7 @@ use quorate_crds::DistributedConfig;
 use quorate_injection::LABEL;
 use quorate_judge::{
     Key,
-    decide::facts::WaitingPod,
+    decide::facts::AccessWait,
     observed::{HeadSnapshot, health::PodTemplate},
 };
 
@@ -39,6 +39,13 @@ const LONGEST_RETRY: i64 = 60;
 
 /// The longest delay before a broken watch is retried.
 const LONGEST_DELAY: Duration = Duration::from_secs(30);
+
+/// A pod that waits for its first files, and that `spec.access` leaves out or has left out.
+pub(super) struct WaitingPod {
+    pub uid: String,
+    pub name: String,
+    pub wait: AccessWait,
+}
 
 /// Runs forever. No decision depends on it, so it is no condition of the operator's readiness.
 pub async fn watch(operator: &Operator) {
@@ -137,10 +144,10 @@ fn is_unlisted(store: &Store, key: &Key, template: &PodTemplate) -> bool {
 /// from its creation on, so that a first deploy does not pass in the moment before its sidecar
 /// runs.
 fn standing(
-    pod: StartingPod,
+    pod: &StartingPod,
     admission: Admission,
     (has_reports, now): (bool, i64),
-) -> (Option<WaitingPod>, Option<i64>) {
+) -> (Option<AccessWait>, Option<i64>) {
     let (is_shown, changes_at) = match (admission, pod.started_at) {
         (Admission::Granted(at), _) => (now < at + LONGEST_RETRY, at + LONGEST_RETRY),
         (Admission::Lacking, Some(at)) if has_reports && now < at + GRACE => (false, at + GRACE),
@@ -151,10 +158,9 @@ fn standing(
         }
     };
     let is_lacking = admission == Admission::Lacking;
-    let shown = is_shown.then(|| WaitingPod {
+    let shown = is_shown.then(|| AccessWait {
         remedy: is_lacking.then(|| pod.remedy()),
         is_overdue: is_lacking && pod.started_at.is_some_and(|at| now >= at + PATIENCE),
-        name: pod.name,
     });
     (shown, (now < changes_at).then_some(changes_at))
 }
@@ -172,18 +178,18 @@ fn standings(
     }
     let reports = store.replicas(&Key::of(config));
     pods.retain(|uid, _| !reports.contains_key(uid));
-    let of_pod = |(pod, admission)| standing(pod, admission, (!reports.is_empty(), now));
-    pods.into_values().map(of_pod).collect()
+    let of_pod = |(uid, (pod, admission)): (String, (StartingPod, Admission))| {
+        let (wait, changes_at) = standing(&pod, admission, (!reports.is_empty(), now));
+        let name = pod.name;
+        (wait.map(|wait| WaitingPod { uid, name, wait }), changes_at)
+    };
+    pods.into_iter().map(of_pod).collect()
 }
 
-/// The pods that wait for a config, most likely because they may not read it. Those that still
-/// lack access come first.
-#[must_use]
-pub fn without_access(store: &Store, config: &DistributedConfig) -> Vec<WaitingPod> {
+/// The pods that wait for a config, most likely because they may not read it.
+pub(super) fn without_access(store: &Store, config: &DistributedConfig) -> Vec<WaitingPod> {
     let all = standings(store, config, Timestamp::now().as_second());
-    let mut pods: Vec<_> = all.into_iter().filter_map(|(pod, _)| pod).collect();
-    pods.sort_by_cached_key(|pod| (pod.remedy.is_none(), pod.name.clone()));
-    pods
+    all.into_iter().filter_map(|(pod, _)| pod).collect()
 }
 
 /// The time until that list changes by itself.
@@ -227,7 +233,7 @@ mod tests {
                 created_at: 0,
                 started_at,
             };
-            let (shown, changes_at) = standing(pod, admission, (has_reports, now));
+            let (shown, changes_at) = standing(&pod, admission, (has_reports, now));
             let word = shown.map_or(
                 "unseen",
                 |pod| if pod.is_overdue { "overdue" } else { "waits" },

@@ -15,7 +15,7 @@ use quorate_judge::{Key, observed::Pod};
 use tokio::time::Instant;
 
 use super::{
-    health, pinned,
+    fixed_content, health,
     pods::{self, PodObject},
 };
 use crate::{
@@ -74,7 +74,7 @@ fn name(raw: &Raw<PodObject>) -> String {
 fn read(raw: &Raw<PodObject>, pin: &str) -> Option<Pod> {
     let object = pods::parse(raw);
     let mut pod = pods::read_pod(&object, &[], Timestamp::now())?;
-    pod.health.origin = Some(Box::new(pinned::origin(&object, pin)));
+    pod.health.origin = Some(Box::new(fixed_content::origin(&object, pin)));
     pod.health.code = Some(health::code(&object.spec));
     Some(pod)
 }

@@ -316,11 +316,15 @@ impl Holder<'_> {
     }
 
     fn moment(&self, seen_at: jiff::Timestamp) -> Moment {
-        let mut pods = self.inputs.staying_pinned();
+        let mut pods = self.inputs.pods.staying_fixed();
         Moment {
             seen_at,
-            has_unready_pod: pods
-                .any(|pinned| !matches!(Stage::of(&pinned.pod), Stage::Ready | Stage::Stranded)),
+            has_unready_pod: pods.any(|row| {
+                !matches!(
+                    Stage::of(&row.pod),
+                    Stage::Ready | Stage::Unscheduled | Stage::Lost
+                )
+            }),
             times: self.inputs.times,
             now: self.inputs.now,
         }

@@ -8,7 +8,7 @@ use quorate_judge::{
     Key,
     decide::{
         delivery::stamp::Restart,
-        facts::{PinnedPod, RolloutInputs},
+        facts::{PodRow, RolloutInputs},
         plan::{Earlier, Plan},
         pods::plain::is_plain,
         sources::choose::NewVersion,
@@ -275,14 +275,13 @@ impl Restarter<'_> {
             inputs,
             ..
         } = step;
-        let runs_head =
-            |pinned: &PinnedPod| pinned.is_current && is_plain(&pinned.pod) && pinned.has(head);
+        let runs_head = |row: &PodRow| row.is_current() && is_plain(&row.pod) && row.has(head);
         let version = workload.current().filter(|version| {
             version.content.is_none()
                 && version.template.stamp.is_some()
                 && !version.template.is_aside()
                 && protections.get(&key).fixed_version.as_ref() != Some(&version.uid)
-                && inputs.staying_pinned().any(runs_head)
+                && inputs.pods.staying_fixed().any(runs_head)
         });
         let both = version.zip(self.sources);
         let Some((version, content)) = both.filter(|(_, content)| {
@@ -307,13 +306,17 @@ impl Restarter<'_> {
     async fn repair_copies(&self, step: &Step<'_>) -> Result<(), ApiError> {
         let (client, key) = (&self.operator.client, Key::of(self.config));
         let protections = &self.operator.store.protections;
-        let is_blocked = |pod: &PinnedPod| pod.pod.health.start.lacks_source;
+        let is_blocked = |pod: &PodRow| pod.pod.health.start.lacks_source;
         let losses = protections.get(&key).losses;
-        if losses == 0 && !step.inputs.staying_pinned().any(is_blocked) {
+        if losses == 0 && !step.inputs.pods.staying_fixed().any(is_blocked) {
             return Ok(());
         }
         let origins = || {
-            let pods = step.inputs.staying_pinned().filter(|pod| pod.has_copies());
+            let pods = step
+                .inputs
+                .pods
+                .staying_fixed()
+                .filter(|pod| pod.has_copies());
             pods.filter_map(|of| of.pod.health.origin.as_deref())
         };
         let workload = &step.workload;

@@ -429,6 +429,7 @@ async fn a_run_that_outlives_its_config_leaves_nothing() {
             name: "p".into(),
             ready: true,
             terminating: false,
+            part: quorate_judge::observed::Part::Ordinary,
             placement: quorate_crds::Placement::default(),
             health: quorate_judge::observed::health::PodHealth::default(),
         };

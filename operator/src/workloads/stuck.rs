@@ -18,7 +18,7 @@ use quorate_judge::{
             pin::named,
             replace::{Ending, Peers, Replacement},
         },
-        facts::{PinnedPod, RolloutInputs, rollout_of},
+        facts::{PodRow, RolloutInputs, rollout_of},
         pods::starts,
     },
     observed::{HeadSnapshot, TemplateKind},
@@ -91,22 +91,22 @@ pub async fn replace_pinned(
         let Some(workload) = workload.filter(|of| is_going && of.uid == restart.uid) else {
             continue;
         };
-        let is_own = |pinned: &&PinnedPod| {
-            (pinned.pod.health.origin.as_ref()).is_some_and(|origin| origin.owner == workload.uid)
+        let is_own = |row: &&PodRow| {
+            (row.pod.health.origin.as_ref()).is_some_and(|origin| origin.owner == workload.uid)
         };
-        let own = || inputs.pinned.iter().filter(is_own);
+        let own = || inputs.pods.fixed().filter(is_own);
         let replacement = Replacement {
             workload,
             restart: &restart,
             head,
             starts: starts(&rollout_of(&config.spec), head, inputs),
             peers: Peers {
-                pods: own().map(|pinned| &pinned.pod).collect(),
+                pods: own().map(|row| &row.pod).collect(),
                 desired: Some(workload.desired),
             },
         };
-        let outdated = own().filter(|pinned| {
-            let origin = pinned.pod.health.origin.as_deref();
+        let outdated = own().filter(|row| {
+            let origin = row.pod.health.origin.as_deref();
             origin.is_some_and(|origin| origin.pin != workload.pin(&key.name))
         });
         if let Some(pod) = replacement.stuck_with_pin(&outdated.collect::<Vec<_>>()) {

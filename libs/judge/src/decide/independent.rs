@@ -25,7 +25,7 @@ use quorate_resolve::inputs::Parts;
 
 use super::{
     facts::{Action, Extent, RestoreReason, RolloutInputs, Times},
-    rejected_changes::{Comeback, RejectedChanges, of_revision},
+    rejected_changes::{Comeback, Occasion, RejectedChanges, of_revision},
     verdict::archive::archived_as,
 };
 use crate::observed::Log;
@@ -143,6 +143,7 @@ impl Comparison<'_> {
         if state.rollout.is_none() && !waits {
             let comeback = Comeback {
                 reason: ReturnReason::RotationOver,
+                occasion: Occasion::Evidence(self.times),
                 code: None,
                 at: self.now,
             };

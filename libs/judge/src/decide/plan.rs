@@ -14,7 +14,7 @@ use super::{
         stamp::{Restart, Stamp},
         strays::Strays,
     },
-    facts::{PinnedPod, Times, proofs, rollout_of},
+    facts::{PodRow, Times, proofs, rollout_of},
     pods::{Sides, Stage, starts},
 };
 use crate::observed::{Availability, Pod, plain_pods::Attempts};
@@ -116,7 +116,7 @@ impl Plan {
             head,
             starts,
             peers: Peers {
-                pods: inputs.pinned.iter().map(|pinned| &pinned.pod).collect(),
+                pods: inputs.pods.fixed().map(|row| &row.pod).collect(),
                 desired: Some(workload.state.desired),
             },
         };
@@ -234,7 +234,7 @@ fn next_wait(
         && content.is_none_or(|content| *content == head.hash);
     let has_rolled_out = present == 0
         && workload.state.is_uniform
-        && inputs.staying_pinned().any(|pinned| pinned.pod.ready);
+        && inputs.pods.staying_fixed().any(|row| row.pod.ready);
     Some(match stamp {
         Some(stamp) if stamp.due_in.is_zero() => wanted,
         _ if stamp.is_some() || is_ahead_of_head => present,
@@ -257,11 +257,10 @@ fn lacks_stamp(facts: &Restart<'_>, pod: &Pod) -> bool {
 /// copies.
 fn stuck_pod<'a>(facts: &Restart<'a>, replacement: &Replacement<'_>) -> Option<&'a Pod> {
     let workload = facts.workload;
-    let version = |pinned: &PinnedPod| pinned.version(workload);
-    let is_stamped = |pinned: &&PinnedPod| {
-        version(pinned).is_some_and(|version| version.template.stamp.is_some())
-    };
-    let stamped = || facts.inputs.pinned.iter().filter(is_stamped);
+    let version = |row: &PodRow| row.version(workload);
+    let is_stamped =
+        |row: &&PodRow| version(row).is_some_and(|version| version.template.stamp.is_some());
+    let stamped = || facts.inputs.pods.fixed().filter(is_stamped);
     let is_stuck_behind_pods = match workload.reference.kind {
         WorkloadKind::StatefulSet => true,
         WorkloadKind::DaemonSet => workload.state.availability == Availability::Paused,
@@ -270,22 +269,20 @@ fn stuck_pod<'a>(facts: &Restart<'a>, replacement: &Replacement<'_>) -> Option<&
     // A pod from before the first stamp goes only if it crashes, and content is known to work.
     let has_way_back = workload.template.stamp.is_some()
         && proofs::of_code(facts.head, &workload.template.code).is_some();
-    let outdated = facts.inputs.pinned.iter().filter(|pinned| {
-        let may_go = is_stamped(pinned)
-            || (has_way_back
-                && lacks_stamp(facts, &pinned.pod)
-                && Stage::of(&pinned.pod).is_broken());
-        is_stuck_behind_pods && !pinned.is_current && may_go
+    let outdated = facts.inputs.pods.fixed().filter(|row| {
+        let may_go = is_stamped(row)
+            || (has_way_back && lacks_stamp(facts, &row.pod) && Stage::of(&row.pod).is_broken());
+        is_stuck_behind_pods && !row.is_current() && may_go
     });
-    let plain = stamped().filter(|pinned| {
-        let has_missed_them = version(pinned).is_some_and(|version| version.content.is_some());
-        let health = &pinned.pod.health;
+    let plain = stamped().filter(|row| {
+        let has_missed_them = version(row).is_some_and(|version| version.content.is_some());
+        let health = &row.pod.health;
         let has_rotated_secret = health
             .origin
             .as_ref()
             .is_some_and(|origin| origin.rotated_at.is_some());
         let uses_sources =
-            !pinned.has_copies() || (has_rotated_secret && facts.head.restored.is_some());
+            !row.has_copies() || (has_rotated_secret && facts.head.restored.is_some());
         has_missed_them && uses_sources && health.is_backing_off
     });
     replacement
@@ -297,17 +294,12 @@ fn stuck_pod<'a>(facts: &Restart<'a>, replacement: &Replacement<'_>) -> Option<&
 /// A pod that was refused with copies, and crashes on sources that were rejected. Its successor may
 /// be refused too, so each gets a while.
 fn refused_pod<'a>(facts: &Restart<'a>) -> Option<&'a Pod> {
-    let all = || facts.inputs.pinned.iter();
+    let all = || facts.inputs.pods.fixed();
     facts.head.rollout_state.rolled_back.as_ref()?;
-    let refused = || {
-        all()
-            .filter(|pinned| pinned.was_refused())
-            .map(|pinned| &pinned.pod)
-    };
+    let refused = || all().filter(|row| row.was_refused()).map(|row| &row.pod);
     let has_had_a_while =
         refused().all(|pod| facts.now.as_second() - pod.health.created_at >= Times::LOOKBACK);
-    let is_calm =
-        all().all(|pinned| !pinned.pod.terminating && (pinned.pod.ready || pinned.was_refused()));
+    let is_calm = all().all(|row| !row.pod.terminating && (row.pod.ready || row.was_refused()));
     let broken = refused().filter(|pod| has_had_a_while && is_calm && Stage::of(pod).is_broken());
     broken.min_by_key(|pod| (pod.name.len(), &pod.name))
 }

@@ -8,16 +8,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use quorate_crds::{
-    DistributedConfigSpec, Pin, Rollout,
+    ContentRef, DistributedConfigSpec, Pin, ReturnReason, RollbackCause, RolledBack, Rollout,
+    Strategy,
     head::{Bundle, BundleFile},
 };
 use quorate_resolve::{Problem, ProblemKind, Problems};
 
 use super::{
     facts::{RestartOutcome, RolloutInputs, Times},
+    rejected_changes::{Comeback, RejectedChanges},
+    verdict::Case,
     *,
 };
-use crate::observed::{Pod, ReplicaReport, Version};
+use crate::observed::{
+    Log, LogEntry, ObservedCandidate, ObservedHead, Pod, PublishedHead, ReplicaReport, Version,
+};
 
 fn bundle(text: &str) -> Bundle {
     let file = BundleFile {
@@ -85,25 +90,25 @@ fn desired(bundle: Bundle) -> Desired {
     }
 }
 
+impl facts::PodTable {
+    /// Lists a pod that follows the published Secret.
+    fn add_follower(&mut self, pod: Pod) {
+        self.rows.retain(|row| row.pod.uid != pod.uid);
+        self.rows.push(facts::PodRow::new(pod, facts::Runs::Files));
+    }
+}
+
 fn inputs() -> RolloutInputs {
     RolloutInputs {
-        pods: Vec::new(),
+        pods: facts::PodTable::default(),
         replicas: BTreeMap::new(),
-        pinned: Vec::new(),
         workload: None,
         is_held: false,
         protected: facts::ProtectedFacts::default(),
         has_waiting_tool: false,
-        evicted: Vec::new(),
-        without_access: Vec::new(),
         victims: None,
         has_lost_pods: false,
-        has_starting_pods: false,
         oldest_starting_pod: None,
-        starting: Vec::new(),
-        waiting_pods: 0,
-        away: Vec::new(),
-        jobs: Vec::new(),
         guards: BTreeMap::new(),
         changed_at: None,
         compares_error_rates: false,
@@ -448,11 +453,12 @@ fn restored(strategy: Strategy, running: &[i64]) -> i64 {
     let mut inputs = inputs();
     for (number, revision) in running.iter().enumerate() {
         let uid = number.to_string();
-        inputs.pods.push(Pod {
+        inputs.pods.add_follower(Pod {
             uid: uid.clone(),
             name: uid.clone(),
             ready: true,
             terminating: false,
+            part: crate::observed::Part::Ordinary,
             placement: quorate_crds::Placement::default(),
             health: crate::observed::health::PodHealth::default(),
         });

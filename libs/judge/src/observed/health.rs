@@ -95,8 +95,6 @@ pub struct PodHealth {
     pub usual: Option<StartUp>,
     /// Its template, if it has a sidecar and a workload.
     pub template: Option<Box<PodTemplate>>,
-    /// Its part in a release. Only those inputs have it.
-    pub role: Role,
     /// Whether its present run began on a change that was rolled back. Only those inputs have it.
     pub has_rejected_start: bool,
     /// Whether it runs on older content until a restart replaces it. Only those inputs have it.
@@ -141,38 +139,6 @@ pub struct StartTraits {
     pub is_told: bool,
     /// Whether it has a node.
     pub has_node: bool,
-}
-
-/// The part that a pod with a sidecar plays while content comes with a release.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Role {
-    /// No such content concerns it.
-    #[default]
-    Ordinary,
-    /// It has the new pod spec, or a restart starts it on the content. It judges the content.
-    New,
-    /// It is being replaced, so it neither judges the content nor tries it.
-    Replaced,
-    /// It has the new pod spec, whose content is not published. The published files were not
-    /// written for it, so its failures say nothing about them.
-    Unsuited,
-    /// It may get a candidate, but says nothing about it: a Job's pod beside serving pods, or a new
-    /// pod that has yet to work on any files.
-    Aside,
-}
-
-impl Role {
-    /// Whether the pod's health and its refusals count against the files that it has.
-    #[must_use]
-    pub const fn judges(self) -> bool {
-        matches!(self, Self::Ordinary | Self::New | Self::Aside)
-    }
-
-    /// Whether the pod counts in a canary step that gives it the candidate.
-    #[must_use]
-    pub const fn tries(self) -> bool {
-        !matches!(self, Self::Replaced | Self::Aside)
-    }
 }
 
 /// Why a pod has yet to start.

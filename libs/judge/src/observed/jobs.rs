@@ -5,6 +5,8 @@
 pub struct JobPod {
     /// Its uid.
     pub uid: String,
+    /// Its name.
+    pub name: String,
     /// The uid of its Job.
     pub job: String,
     /// The name of its Job.

@@ -3,10 +3,13 @@
 use jiff::Timestamp;
 use quorate_crds::{ContentRef, Refuser, ReplicaState};
 
-use super::health::PodHealth;
+use super::{
+    Part, Reception, Rights,
+    health::{PodHealth, PodTemplate},
+};
 
 /// A pod that has not ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pod {
     /// metadata.uid.
     pub uid: String,
@@ -21,6 +24,26 @@ pub struct Pod {
     pub placement: quorate_crds::Placement,
     /// Crashes, changes of readiness, and probes.
     pub health: PodHealth,
+    /// Its part in a trial. Only the inputs of a reconcile have it.
+    pub part: Part,
+}
+
+impl Pod {
+    /// What its part allows.
+    #[must_use]
+    pub const fn rights(&self) -> Rights {
+        let reception = match self.health.origin {
+            Some(_) => Reception::Replacement,
+            None => Reception::Files,
+        };
+        Rights::of(self.part, reception)
+    }
+
+    /// Its template, if it has a sidecar and a workload.
+    #[must_use]
+    pub fn template(&self) -> Option<&PodTemplate> {
+        self.health.template.as_deref()
+    }
 }
 
 /// The report of a pod: its ConfigReplica.

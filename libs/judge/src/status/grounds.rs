@@ -142,7 +142,7 @@ mod tests {
     };
 
     fn grounds(shop: &Shop, mut inputs: RolloutInputs, probe: Readiness) -> String {
-        for pinned in &mut inputs.pinned {
+        for pinned in &mut inputs.pods.rows {
             pinned.pod.health.probes.readiness = probe;
         }
         let config = DistributedConfig::new("web", shop.spec.clone());

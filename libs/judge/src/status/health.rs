@@ -8,11 +8,11 @@ use super::{ConditionSet, conditions::stalled};
 use crate::{
     Reason,
     decide::{
-        facts::{PinnedPod, RolloutInputs, words::name_list},
+        facts::{PodRow, RolloutInputs, words::name_list},
         pods::{self, Baseline, Damage, Exposure, Stage, Victims},
         verdict::fallback,
     },
-    observed::{Pod, ReplicaReport, health::Role},
+    observed::{Part, Pod, ReplicaReport},
 };
 
 /// The type of the condition that exists while pods are unhealthy.
@@ -98,8 +98,7 @@ impl Troubles {
                 symptom => symptom,
             }
         };
-        let staying = inputs.pods.iter().filter(|pod| !pod.terminating);
-        let staying = staying.chain(inputs.staying_pinned().map(|of| &of.pod));
+        let staying = inputs.pods.taking_part().filter(|pod| !pod.terminating);
         let mut all: Vec<_> = (staying.filter_map(|pod| Some((trouble(pod)?, pod)))).collect();
         all.sort_by_key(|((reason, _), _)| REASONS.iter().position(|one| one == reason));
         let plain = all.iter().map(|((reason, text), pod)| match reason {
@@ -161,7 +160,7 @@ impl Troubles {
 /// Describes a pod that still suffers from content on which it has failed.
 fn aftermath(head: &Head, pod: &Pod, inputs: &RolloutInputs) -> Option<(Reason, String)> {
     let name = &pod.name;
-    if pod.health.role == Role::Unsuited {
+    if pod.part == Part::Unsuited {
         return None;
     }
     if let Some(older) = fallback::of_pod(head, pod, inputs) {
@@ -265,7 +264,7 @@ pub fn with_health(conditions: ConditionSet, head: &Head, inputs: &RolloutInputs
 }
 
 fn failing_pinned(inputs: &RolloutInputs) -> Option<String> {
-    let symptom = |of: &PinnedPod| {
+    let symptom = |of: &PodRow| {
         let exposure = Exposure {
             pod: &of.pod,
             since: 0,
@@ -274,13 +273,14 @@ fn failing_pinned(inputs: &RolloutInputs) -> Option<String> {
             .filter(|_| !of.pod.ready)
             .map(|(_, text)| text)
     };
-    let failing: Vec<_> = inputs.staying_pinned().filter_map(symptom).collect();
-    let total = inputs.staying_pinned().count() + inputs.pods.len();
-    let current = || inputs.staying_pinned().filter(|pod| pod.is_current);
+    let failing: Vec<_> = inputs.pods.staying_fixed().filter_map(symptom).collect();
+    let total = inputs.pods.staying_fixed().count() + inputs.pods.followers().count();
+    let current = || inputs.pods.staying_fixed().filter(|pod| pod.is_current());
     let is_stalled =
         current().all(|of| !of.pod.ready) && current().any(|pod| symptom(pod).is_some());
-    (!failing.is_empty() && (failing.len() * 2 >= total || is_stalled && inputs.pods.is_empty()))
-        .then(|| name_list(failing.iter().map(String::as_str)))
+    (!failing.is_empty()
+        && (failing.len() * 2 >= total || is_stalled && !inputs.pods.has_followers()))
+    .then(|| name_list(failing.iter().map(String::as_str)))
 }
 
 #[cfg(test)]
@@ -296,7 +296,7 @@ mod tests {
         for (early_runs, unhealthy) in [(2, 0), (0, 1)] {
             let shop = Shop::new(Surge, 1).with(&[("new", Doing::FailedStarts(2))]);
             let mut inputs = shop.inputs();
-            let pod = &mut inputs.pinned[0].pod;
+            let pod = &mut inputs.pods.rows[0].pod;
             pod.ready = true;
             pod.health.incidents[0].until = Some(shop.now);
             pod.health.start.early_runs = early_runs;

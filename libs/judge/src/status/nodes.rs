@@ -13,8 +13,7 @@ use crate::{
 
 /// The pods that Kubernetes has marked, and that it does not replace yet.
 fn lost_pods(inputs: &RolloutInputs) -> impl Iterator<Item = &Pod> {
-    let pinned = inputs.pinned.iter().map(|pinned| &pinned.pod);
-    let all = inputs.away.iter().chain(&inputs.pods).chain(pinned);
+    let all = inputs.pods.away().chain(inputs.pods.taking_part());
     all.filter(|pod| pod.health.lost_at.is_some() && (!pod.terminating || pod.health.is_member))
 }
 

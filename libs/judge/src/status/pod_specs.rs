@@ -15,7 +15,7 @@ use crate::{
         facts::{RolloutInputs, rollout_of, words::name_list},
         releases::{Restraint, may_get_new_judges, restraint, waits_for_end_of_outage},
     },
-    observed::{Pod, health::Role},
+    observed::{Part, Pod},
 };
 
 /// Keeps deploy tools waiting while the outcome of a release is open.
@@ -36,9 +36,7 @@ pub fn with_releases(
     });
     let keeps_other_files = || {
         let mut pods = inputs.reporting();
-        pods.any(|(pod, report)| {
-            pod.health.role == Role::Unsuited && !report.has_files_of(head.revision)
-        })
+        pods.any(|(pod, report)| pod.part == Part::Unsuited && !report.has_files_of(head.revision))
     };
     let is_open = || {
         let has_waited = rollout_of(&config.spec).strategy == Strategy::Canary;
@@ -113,7 +111,7 @@ pub(super) fn next_step(
     // A record outlasts the pods that a rollback of the workload has ended.
     let in_stage = |stage: ReleaseStage| {
         let releases = state.health.releases.iter().filter(|(workload, release)| {
-            let mut staying = inputs.pods.iter().filter(|pod| !pod.terminating);
+            let mut staying = inputs.pods.staying_followers();
             let is_own = release.content.iter().any(|content| !content.follows_abort);
             is_own
                 && release.stage() == Some(stage)
@@ -191,7 +189,7 @@ pub(super) fn notes(
         None => None,
     };
     let mut notes = Vec::new();
-    if inputs.waiting_pods > 0 {
+    if inputs.pods.playing(Part::Waiting).next().is_some() {
         notes.push(format!(
             "the further pods of the restart wait for their files until its first pod has passed, \
              for at most two minutes; {} ends the wait",
@@ -199,7 +197,7 @@ pub(super) fn notes(
         ));
     }
     for (workload, release) in &state.health.releases {
-        let pods = || inputs.pods.iter().filter(|pod| !pod.terminating);
+        let pods = || inputs.pods.staying_followers();
         let is_waiting = |pod: &Pod| is_new(pod, workload, release) && !pod.ready;
         let lacks_content = release.since.is_some() && release.current.needs.is_none();
         if let Some(obstacle) = obstacle.filter(|_| lacks_content && pods().any(is_waiting)) {

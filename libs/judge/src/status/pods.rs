@@ -8,10 +8,7 @@ use crate::decide::{
     pods::rejections,
     verdict::fallback,
 };
-use crate::observed::{
-    Pod,
-    health::{Lifetime, Role},
-};
+use crate::observed::{Part, Pod, health::Lifetime};
 
 /// After this time without the published revision, a pod counts as stale, in seconds.
 const STALE_AFTER: u64 = 60;
@@ -26,10 +23,10 @@ pub(super) fn pod_counts(
         return Some(super::protection::pod_counts(head, inputs));
     }
     let (mut applied, mut rejected, mut stale, mut delivered) = (0, 0, 0, 0);
-    let waiting = inputs.without_access.iter();
-    let mut pending = count(waiting.filter(|pod| !pod.is_overdue).count());
+    let waiting = inputs.pods.without_access().into_iter();
+    let mut pending = count(waiting.filter(|(_, wait)| !wait.is_overdue).count());
     let late = inputs.seconds_since(head.decided_at) >= STALE_AFTER + u64::from(head.report_window);
-    let staying = || inputs.pods.iter().filter(|pod| !pod.terminating);
+    let staying = || inputs.pods.staying_followers();
     for pod in staying() {
         let replica = inputs.replicas.get(&pod.uid);
         match replica.map(|replica| replica.state) {
@@ -46,7 +43,7 @@ pub(super) fn pod_counts(
             }
             // The old pods of a release keep their files until they are replaced, so they are not
             // late.
-            Some(_) if head.rollout_state.holds(&pod.uid) && pod.health.role != Role::Unsuited => {}
+            Some(_) if head.rollout_state.holds(&pod.uid) && pod.part != Part::Unsuited => {}
             Some(_) if fallback::of_pod(head, pod, inputs).is_some() => stale += 1,
             // A pod that runs a canary's candidate is not late.
             Some(_) if replica.and_then(|r| r.running_revision) > Some(head.revision) => {}
@@ -65,7 +62,7 @@ pub(super) fn pod_counts(
     if delivered > 0 {
         summary += &format!(" ({delivered} delivered)");
     }
-    let pinned = count(inputs.staying_pinned().count());
+    let pinned = count(inputs.pods.staying_fixed().count());
     if pinned > 0 {
         summary += &format!(" ({pinned} pinned)");
     }
@@ -117,5 +114,5 @@ fn awaits_a_pod(head: &Head, inputs: &RolloutInputs) -> bool {
         }
         None => pod.health.has_sidecar && pod.health.is_pending,
     };
-    head.previous_hash.is_some() && (inputs.has_lost_pods || inputs.pods.iter().any(is_coming))
+    head.previous_hash.is_some() && (inputs.has_lost_pods || inputs.pods.followers().any(is_coming))
 }

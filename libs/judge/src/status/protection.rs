@@ -46,8 +46,9 @@ pub fn with_restart(
         return conditions;
     }
     let has_outdated_pods = inputs
-        .staying_pinned()
-        .any(|pinned| pinned.hash.as_ref() != Some(&head.hash));
+        .pods
+        .staying_fixed()
+        .any(|row| row.hash() != Some(&head.hash));
     match (restart.state, &restart.message) {
         (RestartState::Pending, Some(_)) => stalled(Reason::RestartBlocked, conditions.message),
         (RestartState::Paused, _) if !has_outdated_pods => conditions,
@@ -88,9 +89,10 @@ pub fn with_leftovers(
         RestartState::Restarting | RestartState::Missing => false,
     };
     let left = inputs
-        .staying_pinned()
-        .filter(|pinned| pinned.hash.as_ref() == Some(&rollback.hash));
-    let names = name_list(left.map(|pinned| pinned.pod.name.as_str()));
+        .pods
+        .staying_fixed()
+        .filter(|row| row.hash() == Some(&rollback.hash));
+    let names = name_list(left.map(|row| row.pod.name.as_str()));
     if names.is_empty() || !restarts.iter().any(has_stopped) {
         return conditions;
     }
@@ -106,8 +108,8 @@ pub fn with_leftovers(
 pub(super) fn leak(head: &Head, inputs: &RolloutInputs) -> Option<String> {
     let failure =
         halt::standing(head, inputs).filter(|failure| Traits::of(failure.cause).outlasts_readiness);
-    let ready = (inputs.staying_pinned()).filter(|pinned| pinned.pod.ready && pinned.has(head));
-    let names = name_list(ready.map(|pinned| pinned.pod.name.as_str()));
+    let ready = (inputs.pods.staying_fixed()).filter(|row| row.pod.ready && row.has(head));
+    let names = name_list(ready.map(|row| row.pod.name.as_str()));
     // An eviction takes a moment, so the pods are named only once the failure has lasted.
     let has_lasted = |failure: &&FailedRelease| {
         (failure.failed_at)
@@ -162,8 +164,8 @@ pub fn workload_verdict(
 
 /// Counts the pods by the content that they have started on.
 pub(super) fn pod_counts(head: &Head, inputs: &RolloutInputs) -> PodCounts {
-    let all = || inputs.staying_pinned().chain(&inputs.protected.standbys);
-    let has_it = all().filter(|pod| pod.hash.as_ref() == Some(&head.hash));
+    let all = || inputs.pods.counted_fixed();
+    let has_it = all().filter(|pod| pod.hash() == Some(&head.hash));
     let (applied, desired) = (count(has_it.count()), count(all().count()));
     let unhealthy = count(Troubles::of(head, inputs).count());
     let mut summary = format!("{applied}/{desired}");

@@ -56,7 +56,7 @@ impl RunState<'_> {
             ..
         } = *self;
         let mut all = self.of_decision();
-        all = with_waiting_pods(all, self.pods_without_files.clone(), &inputs.without_access);
+        all = with_waiting_pods(all, self.pods_without_files.clone(), &inputs.pods);
         if let Some(head) = snapshot.head() {
             all = self.with_pods(all, head);
             all = with_releases(all, config, head, inputs);

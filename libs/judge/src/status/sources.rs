@@ -19,7 +19,7 @@ use crate::{
         facts::{RolloutInputs, rollout_of, words::name_list},
         sources::{Hold, Holds},
     },
-    observed::{ObservedWorkload, protections::Lack},
+    observed::{ObservedWorkload, Part, protections::Lack},
 };
 
 /// The most sources that get a warning of each kind.
@@ -146,8 +146,12 @@ pub fn trial_warnings(
              {command} shows why"
         )
     });
-    let standbys =
-        name_list((inputs.protected.standbys.iter()).map(|pinned| pinned.pod.name.as_str()));
+    let standbys = name_list(
+        inputs
+            .pods
+            .playing(Part::Standby)
+            .map(|row| row.pod.name.as_str()),
+    );
     let standbys = (!standbys.is_empty()).then(|| format!("these pods are not ready, and count as standbys, because as many were not before the last change: {standbys}"));
     let wait = inputs.workload.as_ref().and_then(|workload| workload.wait);
     let short = (wait.zip(rollout_of(&config.spec).bake_time))
@@ -170,7 +174,7 @@ pub fn outdating_sources(
     inputs: &RolloutInputs,
     written: impl Fn(&Source) -> Option<Timestamp>,
 ) -> BTreeMap<Source, Timestamp> {
-    let origins = (inputs.staying_pinned()).filter_map(|pinned| pinned.pod.health.origin.as_ref());
+    let origins = (inputs.pods.staying_fixed()).filter_map(|row| row.pod.health.origin.as_ref());
     let oldest = origins
         .map(|origin| origin.created_at)
         .min()

@@ -8,7 +8,7 @@ use quorate_crds::DistributedConfig;
 use super::{ConditionSet, conditions::stalled};
 use crate::{
     Key, Reason,
-    decide::facts::{WaitingPod, words::name_list},
+    decide::facts::{PodTable, words::name_list},
     observed::HeadSnapshot,
 };
 
@@ -49,14 +49,14 @@ pub(super) fn way_to_start(config: &DistributedConfig) -> String {
 pub fn with_waiting_pods(
     conditions: ConditionSet,
     listed: Vec<(String, String)>,
-    without_access: &[WaitingPod],
+    table: &PodTable,
 ) -> ConditionSet {
     let mut pods: BTreeMap<_, _> = listed.into_iter().collect();
     // The list may be older than a change of `spec.access`, so the watch overrides it.
-    for pod in without_access {
-        match pod.remedy.clone().filter(|_| pod.is_overdue) {
-            Some(remedy) => pods.insert(pod.name.clone(), remedy),
-            None => pods.remove(&pod.name),
+    for (name, wait) in table.without_access() {
+        match wait.remedy.clone().filter(|_| wait.is_overdue) {
+            Some(remedy) => pods.insert(name.to_owned(), remedy),
+            None => pods.remove(name),
         };
     }
     let Some((first, remedy)) = pods

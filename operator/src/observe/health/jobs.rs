@@ -36,6 +36,7 @@ pub(in crate::observe) fn read(
     };
     Some(JobPod {
         uid: metadata.uid.clone()?,
+        name: metadata.name.clone().unwrap_or_default(),
         job: job.clone(),
         // The API server accepts any text as the name of an owner.
         job_name: format!("{:.63}", owner.name),

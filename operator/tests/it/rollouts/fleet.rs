@@ -144,6 +144,7 @@ impl Fleet {
         let uid = self.uid("p");
         let pod = Pod {
             name: uid.clone(),
+            part: quorate_judge::observed::Part::Ordinary,
             placement: Placement {
                 labels: [(ZONE_LABEL.to_owned(), zone(&uid))].into(),
                 node: None,
@@ -314,16 +315,12 @@ impl Fleet {
             replicas: replicas
                 .map(|(uid, replica)| (uid.clone(), replica.clone()))
                 .collect(),
-            pinned: Vec::new(),
             workload: None,
             is_held: false,
             has_waiting_tool: false,
             protected: quorate_judge::decide::facts::ProtectedFacts::default(),
-            evicted: Vec::new(),
-            without_access: Vec::new(),
             victims: None,
             has_lost_pods: false,
-            has_starting_pods: false,
             oldest_starting_pod: None,
             compares_error_rates: false,
             restarts: match self.restarted_at {
@@ -331,10 +328,6 @@ impl Fleet {
                 Some(at) if at > self.now => RestartOutcome::Unfinished,
                 Some(_) => RestartOutcome::Succeeded,
             },
-            starting: Vec::new(),
-            waiting_pods: 0,
-            away: Vec::new(),
-            jobs: Vec::new(),
             guards: BTreeMap::new(),
             changed_at: None,
             template_changed_at: None,
@@ -363,7 +356,7 @@ impl Fleet {
             target: "web -n shop".to_owned(),
             has_awaited_trial: false,
             was_pinned: false,
-            pods,
+            pods: pods.iter().cloned().collect(),
         }
     }
 

@@ -213,29 +213,30 @@ fn a_bake_judges_pods_without_a_sidecar() {
 #[test]
 fn pinned_pods_do_not_skip_a_pause_step() {
     use quorate_judge::{
-        decide::{facts::PinnedPod, rollout::evaluate},
-        observed::{Pod, health::PodHealth},
+        decide::{
+            facts::{FixedContent, PodRow, PodTable, Runs},
+            rollout::evaluate,
+        },
+        observed::Pod,
     };
 
     for (kind, is_accepted) in [(Rules::ThreeSteps, true), (Rules::Pauses, false)] {
         let mut fleet = running_pods(kind, 0);
         fleet.desired = Some(1);
         run_until_idle(&mut fleet);
+        let content = FixedContent {
+            hash: None,
+            is_current: true,
+            has_current_code: true,
+        };
+        let pod = Pod {
+            ready: true,
+            ..Pod::default()
+        };
         let inputs = RolloutInputs {
-            pods: Vec::new(),
-            pinned: vec![PinnedPod {
-                pod: Pod {
-                    uid: "pinned".into(),
-                    name: "pinned".into(),
-                    ready: true,
-                    terminating: false,
-                    placement: quorate_crds::Placement::default(),
-                    health: PodHealth::default(),
-                },
-                hash: None,
-                is_current: true,
-                has_current_code: true,
-            }],
+            pods: PodTable {
+                rows: vec![PodRow::new(pod, Runs::Fixed(content))],
+            },
             restarts: RestartOutcome::Succeeded,
             ..fleet.inputs()
         };

@@ -9,7 +9,7 @@ use quorate_resolve::workload::Source;
 
 use crate::{
     decide::{
-        facts::{PinnedPod, RolloutInputs, proofs},
+        facts::{PodRow, RolloutInputs, proofs},
         pods::{Stage, plain},
     },
     observed::Availability,
@@ -46,20 +46,20 @@ impl Delay {
         {
             return None;
         }
-        let pods = || inputs.staying_pinned();
-        let outdated = || pods().filter(|pinned| pinned.hash.as_ref() != Some(&head.hash));
+        let pods = || inputs.pods.staying_fixed();
+        let outdated = || pods().filter(|row| row.hash() != Some(&head.hash));
         let is_new_content =
             head.previous_hash.is_some() && restart.is_none_or(|restart| restart.hash != head.hash);
         let crashes_on_withheld_change = inputs.protected.plain.is_change_withheld
             && proofs::of_content(head, &head.hash, &workload.template.code).is_some()
-            && outdated().any(|pinned| Stage::of(&pinned.pod).is_broken());
+            && outdated().any(|row| Stage::of(&row.pod).is_broken());
         if (is_new_content && outdated().next().is_some()) || crashes_on_withheld_change {
             return None;
         }
         let was_promised =
             restart.is_some_and(|restart| !restart.hash.is_empty() && restart.due.is_none());
         let has_yet_to_run = pods().next().is_some()
-            && pods().all(|pinned| !pinned.pod.ready && pinned.pod.health.first_start.is_none());
+            && pods().all(|row| !row.pod.ready && row.pod.health.first_start.is_none());
         match workload.restart_cost {
             _ if outdated().next().is_some() => Some(Self::ChangedSources),
             RestartCost::Outage(reason) => Some(Self::Outage(reason)),
@@ -81,10 +81,11 @@ impl Delay {
 /// The sources that were written after a plain pod had started.
 pub fn changed_sources(inputs: &RolloutInputs) -> impl Iterator<Item = &Source> {
     let pods = inputs
-        .staying_pinned()
-        .filter(|pinned| plain::is_plain(&pinned.pod));
+        .pods
+        .staying_fixed()
+        .filter(|row| plain::is_plain(&row.pod));
     let first_start = pods
-        .filter_map(|pinned| plain::first_read_at(&pinned.pod))
+        .filter_map(|row| plain::first_read_at(&row.pod))
         .min()
         .unwrap_or(i64::MAX);
     let all = inputs.protected.plain.changed_at.iter();
@@ -99,12 +100,12 @@ pub fn has_no_way_back(head: &Head, inputs: &RolloutInputs, hash: &str) -> bool 
     let Some(workload) = &inputs.workload else {
         return false;
     };
-    let current = || inputs.staying_pinned().filter(|pinned| pinned.is_current);
-    let would_end = |pinned: &PinnedPod| pinned.pod.ready && pinned.hash.as_deref() != Some(hash);
+    let current = || inputs.pods.staying_fixed().filter(|row| row.is_current());
+    let would_end = |row: &PodRow| row.pod.ready && row.hash().map(String::as_str) != Some(hash);
     let acts_at_once = workload.template.stamp.is_none() && !inputs.protected.is_by_label;
     !acts_at_once
         && workload.restart_cost != RestartCost::Nothing
         && proofs::of_code(head, &workload.template.code).is_none()
-        && current().all(|pinned| plain::is_plain(&pinned.pod))
+        && current().all(|row| plain::is_plain(&row.pod))
         && current().any(would_end)
 }

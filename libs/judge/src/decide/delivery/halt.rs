@@ -10,7 +10,7 @@ use crate::{
         facts::{RolloutInputs, Times, proofs},
         pods::{self, Row, Sides, old_pods, stage::is_at_work},
     },
-    observed::Pod,
+    observed::{Part, Pod},
 };
 
 /// The failure of the workload's present template, even if its content was taken back since.
@@ -139,10 +139,10 @@ pub fn pods_to_evict<'a>(sides: &Sides, head: &Head, inputs: &'a RolloutInputs) 
         let has_run = pod.health.start.running_since.is_some();
         (is_closed && has_run) || (must_stay && ready_for(pod, inputs) >= Some(wait.last_moment()))
     };
-    let new = (inputs.staying_pinned()).filter(|pinned| {
-        pinned.is_current && (pinned.has(head) || (is_stalled && !inputs.is_proven(pinned, head)))
+    let new = (inputs.pods.staying_fixed()).filter(|row| {
+        row.is_current() && (row.has(head) || (is_stalled && !inputs.is_proven(row, head)))
     });
-    new.map(|pinned| &pinned.pod).filter(is_due).collect()
+    new.map(|row| &row.pod).filter(is_due).collect()
 }
 
 /// The pods to delete, so that their successors run. While a halt stands, one is enough to compare.
@@ -162,9 +162,9 @@ pub fn pods_to_free<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<&'a Pod> 
     let is_stalled = proofs::owed(head, inputs.code()).is_some();
     let may_run = |pod: &&Pod| !is_stalled || is_of_next_canary(pod) != Some(false);
     inputs
-        .protected
-        .shut_out
-        .iter()
+        .pods
+        .playing(Part::ShutOut)
+        .map(|row| &row.pod)
         .filter(may_run)
         .take(count)
         .collect()

@@ -17,13 +17,13 @@ use quorate_crds::{RestartStatus, head::Head};
 
 use crate::{
     decide::{
-        facts::{PinnedPod, RolloutInputs},
+        facts::{PodRow, RolloutInputs},
         pods::{
             Damage, Exposure, Stage, Starts, Victims,
             stage::{down_for, running_for},
         },
     },
-    observed::{Availability, Pod, Succession, Template, health::Role},
+    observed::{Availability, Part, Pod, Succession, Template},
 };
 
 /// Why the operator ends a pod.
@@ -78,7 +78,7 @@ impl<'a> Peers<'a> {
     /// Whether a pod is still ending. One on a lost node never finishes.
     fn has_one_ending(&self) -> bool {
         let mut all = self.pods.iter();
-        all.any(|pod| pod.terminating && Stage::of(pod) != Stage::Stranded)
+        all.any(|pod| pod.terminating && !Stage::of(pod).lacks_node())
     }
 
     /// Whether all members below this one exist and are ready, from the ordinal `first` on.
@@ -107,8 +107,8 @@ pub enum Hindrance {
 #[must_use]
 pub fn hindrance(head: &Head, inputs: &RolloutInputs, deadline: i64) -> Option<Hindrance> {
     let workload = inputs.workload.as_ref().map(|workload| &workload.state);
-    let holders = inputs.staying_pinned().filter(|pinned| pinned.has(head));
-    let holders: Vec<_> = holders.map(|pinned| &pinned.pod).collect();
+    let holders = inputs.pods.staying_fixed().filter(|row| row.has(head));
+    let holders: Vec<_> = holders.map(|row| &row.pod).collect();
     let surges = |pod: &Pod| match workload {
         Some(workload) => workload.succession == Succession::Surge,
         // Only the pods of ReplicaSets have no version.
@@ -119,7 +119,7 @@ pub fn hindrance(head: &Head, inputs: &RolloutInputs, deadline: i64) -> Option<H
     }
     let mut down = holders.into_iter().filter(|pod| !pod.ready && !surges(pod));
     down.find_map(|pod| {
-        let all = inputs.pinned.iter().map(|pinned| &pinned.pod);
+        let all = inputs.pods.fixed().map(|row| &row.pod);
         let peers = Peers {
             pods: all
                 .filter(|peer| peer.health.workload == pod.health.workload)
@@ -167,24 +167,23 @@ pub struct Replacement<'a> {
 impl Replacement<'_> {
     /// The pod to delete among those that have an earlier template. The controller of a StatefulSet
     /// replaces no pod while one is not ready, not even that one.
-    pub fn stuck<'p>(&self, outdated: impl Iterator<Item = &'p PinnedPod>) -> Option<&'p Pod> {
+    pub fn stuck<'p>(&self, outdated: impl Iterator<Item = &'p PodRow>) -> Option<&'p Pod> {
         let lowest_updated = self.workload.first_ordinal + self.workload.partition;
         let gets_template =
             |pod: &Pod| !pod.health.is_member || ordinal(pod) >= Some(lowest_updated);
-        self.broken(outdated.filter(|pinned| gets_template(&pinned.pod)))
+        self.broken(outdated.filter(|row| gets_template(&row.pod)))
     }
 
     /// The same for pods with a pin, which keep the template that their controller gives them. If
     /// it would give the lower members their rejected content again, they go from the top.
     #[must_use]
-    pub fn stuck_with_pin<'p>(&self, outdated: &[&'p PinnedPod]) -> Option<&'p Pod> {
+    pub fn stuck_with_pin<'p>(&self, outdated: &[&'p PodRow]) -> Option<&'p Pod> {
         let top = self.workload.remade_below;
-        let would_return =
-            |pinned: &PinnedPod| ordinal(&pinned.pod) < top && self.has_rejected_content(pinned);
+        let would_return = |row: &PodRow| ordinal(&row.pod) < top && self.has_rejected_content(row);
         let all = || outdated.iter().copied();
-        let replaceable = all().filter(|pinned| !would_return(pinned));
+        let replaceable = all().filter(|row| !would_return(row));
         self.stuck(replaceable).or_else(|| {
-            let highest = all().find(|pinned| top.is_some() && ordinal(&pinned.pod) == top)?;
+            let highest = all().find(|row| top.is_some() && ordinal(&row.pod) == top)?;
             let goes_next =
                 |pod: &Pod| all().any(|other| other.pod.uid == pod.uid && self.may_go(other));
             let mut lower = self.peers.staying().filter(|pod| ordinal(pod) < top);
@@ -219,46 +218,45 @@ impl Replacement<'_> {
     }
 
     /// The first of these pods that will not recover by itself, and may be deleted.
-    pub fn broken<'p>(&self, pods: impl Iterator<Item = &'p PinnedPod>) -> Option<&'p Pod> {
-        let lost = pods.filter(|pinned| self.may_go(pinned));
-        lost.map(|pinned| &pinned.pod)
+    pub fn broken<'p>(&self, pods: impl Iterator<Item = &'p PodRow>) -> Option<&'p Pod> {
+        let lost = pods.filter(|row| self.may_go(row));
+        lost.map(|row| &row.pod)
             .filter(|pod| self.gets_a_successor(pod))
             .min_by_key(|pod| ordinal(pod))
     }
 
-    fn may_go(&self, pinned: &PinnedPod) -> bool {
+    fn may_go(&self, row: &PodRow) -> bool {
         // Until the controller has seen the template, it would make the same pod again.
         let is_observed = self.workload.progress.is_some();
-        is_observed && self.is_due(pinned) && self.is_lost(pinned) && !self.peers.has_one_ending()
+        is_observed && self.is_due(row) && self.is_lost(row) && !self.peers.has_one_ending()
     }
 
-    fn has_rejected_content(&self, pinned: &PinnedPod) -> bool {
+    fn has_rejected_content(&self, row: &PodRow) -> bool {
         let rolled_back = self.head.rollout_state.rolled_back.as_ref();
-        rolled_back.is_some_and(|rollback| Some(&rollback.hash) == pinned.hash.as_ref())
+        rolled_back.is_some_and(|rollback| Some(&rollback.hash) == row.hash())
     }
 
     /// Whether the restart concerns the pod. A successor is not deleted for the same restart.
-    fn is_due(&self, pinned: &PinnedPod) -> bool {
-        let origin = pinned.pod.health.origin.as_ref();
+    fn is_due(&self, row: &PodRow) -> bool {
+        let origin = row.pod.health.origin.as_ref();
         let is_earlier =
             origin.is_some_and(|origin| origin.created_at <= self.restart.since.0.as_second());
         let is_wanted = match self.workload.availability {
             Availability::Progressing => true,
             // A person replaces its pods, but has not asked for one that a rollback leaves broken.
-            Availability::Paused => !pinned.is_current && self.has_rejected_content(pinned),
+            Availability::Paused => !row.is_current() && self.has_rejected_content(row),
             Availability::Available => false,
         };
-        is_earlier && is_wanted && !pinned.pod.terminating
+        is_earlier && is_wanted && !row.pod.terminating
     }
 
-    fn is_lost(&self, pinned: &PinnedPod) -> bool {
-        let (pod, deadline) = (&pinned.pod, self.starts.deadline);
+    fn is_lost(&self, row: &PodRow) -> bool {
+        let (pod, deadline) = (&row.pod, self.starts.deadline);
         match Stage::of(pod) {
-            Stage::Crashing | Stage::Uncreatable | Stage::Preparing => true,
-            Stage::Stranded => pod.health.start.is_unplaced,
-            Stage::Ready | Stage::Resting => false,
+            Stage::Crashing | Stage::Uncreatable | Stage::Preparing | Stage::Unscheduled => true,
+            Stage::Ready | Stage::Resting | Stage::Lost => false,
             Stage::Unready => {
-                let is_given_up = self.has_rejected_content(pinned) || down_for(pod) >= deadline;
+                let is_given_up = self.has_rejected_content(row) || down_for(pod) >= deadline;
                 is_given_up && self.peers.are_well_beside(pod)
             }
             Stage::Starting => {
@@ -292,7 +290,7 @@ pub fn victims_to_evict(inputs: &RolloutInputs, deadline: i64) -> Vec<&Pod> {
         return Vec::new();
     };
     let mut workloads = BTreeMap::<&str, Vec<&Pod>>::new();
-    for pod in &inputs.pods {
+    for pod in inputs.pods.followers() {
         workloads.entry(&pod.health.workload).or_default().push(pod);
     }
     // Nobody would make these again.
@@ -315,7 +313,7 @@ pub fn victims_to_evict(inputs: &RolloutInputs, deadline: i64) -> Vec<&Pod> {
 /// explain that alone: a peer has never had the change, or the pod has worked after starting on it.
 /// The pod may then recover by itself, while its successor may be unable to start.
 fn is_outage_likely(pod: &Pod, victims: Victims<'_>, peers: &Peers<'_>) -> bool {
-    let has_worked_with_it = pod.health.role == Role::Unsuited;
+    let has_worked_with_it = pod.part == Part::Unsuited;
     let has_untouched_peer = peers.beside(pod).any(|peer| !victims.has(peer));
     (has_worked_with_it || has_untouched_peer)
         && peers
@@ -350,7 +348,7 @@ fn victim_to_evict<'a>(victims: Victims<'a>, peers: &Peers<'a>, deadline: i64) -
             Stage::Starting => {
                 running_for(pod) >= deadline && hindrance_of(pod, peers, deadline).is_none()
             }
-            Stage::Stranded | Stage::Resting => false,
+            Stage::Unscheduled | Stage::Lost | Stage::Resting => false,
         }
     };
     let broken = peers

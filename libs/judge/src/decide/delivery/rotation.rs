@@ -16,7 +16,7 @@ use quorate_resolve::workload::Source;
 use super::halt;
 use crate::{
     decide::{
-        facts::{PinnedPod, RolloutInputs, Times, proofs},
+        facts::{PodRow, RolloutInputs, Times, proofs},
         pods::{self, Exposure, Row, Sides, Stage, Starts, stage::down_for},
     },
     observed::{GateState, ObservedWorkload, Pod},
@@ -134,10 +134,10 @@ fn has(pod: &Pod, rotation: &Rotation) -> bool {
 /// Those of the old pods that gates ask: the ones with the new Secrets, as soon as one is ready.
 pub fn witnesses<'a>(
     head: &Head,
-    old: impl Iterator<Item = &'a PinnedPod>,
-) -> std::vec::IntoIter<&'a PinnedPod> {
-    let is_successor = |pinned: &&PinnedPod| {
-        pinned.pod.ready && active(head).is_some_and(|rotation| has(&pinned.pod, rotation))
+    old: impl Iterator<Item = &'a PodRow>,
+) -> std::vec::IntoIter<&'a PodRow> {
+    let is_successor = |row: &&PodRow| {
+        row.pod.ready && active(head).is_some_and(|rotation| has(&row.pod, rotation))
     };
     let (successors, others): (Vec<_>, Vec<_>) = old.partition(is_successor);
     if successors.is_empty() {
@@ -165,22 +165,22 @@ impl<'a> ServingPods<'a> {
     #[must_use]
     pub fn of(head: &'a Head, inputs: &'a RolloutInputs, starts: Starts) -> Option<Self> {
         let (rotation, workload) = (active(head)?, inputs.workload.as_deref()?);
-        let is_old = |pinned: &&PinnedPod| {
+        let is_old = |row: &&PodRow| {
             let version =
-                (pinned.pod.health.origin.as_ref()).and_then(|origin| workload.version_of(origin));
+                (row.pod.health.origin.as_ref()).and_then(|origin| workload.version_of(origin));
             let content =
                 version.and_then(|version| Some((version.hash()?, &version.template.code)));
             let is_outdated = content.is_some_and(|(hash, code)| {
                 *hash != head.hash && for_version(head, hash, code).is_some()
             });
-            let is_gone = pinned.pod.terminating && Stage::of(&pinned.pod) == Stage::Stranded;
+            let is_gone = row.pod.terminating && Stage::of(&row.pod).lacks_node();
             is_outdated && !is_gone
         };
         let all = inputs
-            .pinned
-            .iter()
+            .pods
+            .fixed()
             .filter(is_old)
-            .map(|pinned| &pinned.pod)
+            .map(|row| &row.pod)
             .collect();
         Some(Self {
             rotation,

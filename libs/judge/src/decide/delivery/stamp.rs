@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     decide::{
-        facts::{PinnedPod, RolloutInputs, Times, rollout_of, words::name_list},
+        facts::{PodRow, RolloutInputs, Times, rollout_of, words::name_list},
         pods::{self, Stage, working_times},
     },
     observed::{Availability, ObservedWorkload, TemplateVersion},
@@ -76,7 +76,7 @@ impl Restart<'_> {
             && head.restored.is_none()
             && head.previous_hash.as_ref() != Some(&head.hash);
         let was_delivered = restart.hash == head.hash;
-        let mut pods = self.inputs.pinned.iter().filter(|pod| pod.is_current);
+        let mut pods = self.inputs.pods.fixed().filter(|pod| pod.is_current());
         let delay = Delay::of(head, self.inputs, before);
         let state = match workload
             .current()
@@ -167,13 +167,13 @@ impl Restart<'_> {
 
     /// Whether a stamp would replace serving pods by others that have the rejected sources.
     fn would_spread_sources(&self, stamp: &String) -> bool {
-        let pods = || self.inputs.staying_pinned();
-        let newest = pods().max_by_key(|pinned| pinned.pod.health.created_at);
-        let versions = pods().filter_map(|pinned| pinned.version(self.workload));
+        let pods = || self.inputs.pods.staying_fixed();
+        let newest = pods().max_by_key(|row| row.pod.health.created_at);
+        let versions = pods().filter_map(|row| row.version(self.workload));
         let keeps_pods = versions
             .map(|version| &version.template)
             .any(|template| template.stamp.as_ref() == Some(stamp));
-        self.head.restored.is_some() && newest.is_some_and(PinnedPod::was_refused) && !keeps_pods
+        self.head.restored.is_some() && newest.is_some_and(PodRow::was_refused) && !keeps_pods
     }
 
     /// The stamp of an earlier version with the published content brings its pods back at once, and
@@ -242,15 +242,20 @@ impl Restart<'_> {
     /// Whether the pods of the current template are down, and have failed.
     fn fails(&self) -> bool {
         let starts = pods::starts(&rollout_of(self.spec), self.head, self.inputs).at_any_time();
-        let current = || self.inputs.staying_pinned().filter(|pod| pod.is_current);
-        current().all(|pinned| !pinned.pod.ready)
-            && current().any(|pinned| starts.failure(&pinned.pod).is_some())
+        let current = || {
+            self.inputs
+                .pods
+                .staying_fixed()
+                .filter(|pod| pod.is_current())
+        };
+        current().all(|row| !row.pod.ready)
+            && current().any(|row| starts.failure(&row.pod).is_some())
     }
 
     fn pods_without_copies(&self) -> Option<String> {
-        let plain = self.inputs.staying_pinned();
-        let plain = plain.filter(|pod| pod.is_current && !pod.has_copies());
-        let names = name_list(plain.map(|pinned| pinned.pod.name.as_str()));
+        let plain = self.inputs.pods.staying_fixed();
+        let plain = plain.filter(|pod| pod.is_current() && !pod.has_copies());
+        let names = name_list(plain.map(|row| row.pod.name.as_str()));
         (!names.is_empty()).then(|| {
             format!(
                 "these pods use the ConfigMaps and Secrets directly, as without Quorate: {names}. \
@@ -281,21 +286,19 @@ pub fn has_settled(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bo
     let Some(workload) = &inputs.workload else {
         return true;
     };
-    let is_done = |pinned: &PinnedPod| match Stage::of(&pinned.pod) {
-        Stage::Stranded => true,
-        Stage::Ready | Stage::Resting => pinned.has(head),
+    let is_done = |row: &PodRow| match Stage::of(&row.pod) {
+        Stage::Unscheduled | Stage::Lost => true,
+        Stage::Ready | Stage::Resting => row.has(head),
         _ => false,
     };
-    let staying = || inputs.staying_pinned();
+    let staying = || inputs.pods.staying_fixed();
     let is_complete = match workload.state.availability {
-        Availability::Available => staying().any(|pinned| pinned.is_current && pinned.has(head)),
+        Availability::Available => staying().any(|row| row.is_current() && row.has(head)),
         Availability::Paused => true,
         Availability::Progressing => {
             // A pod on a lost node never finishes its deletion.
-            let lost = |pinned: &&PinnedPod| {
-                pinned.pod.terminating && Stage::of(&pinned.pod) == Stage::Stranded
-            };
-            let present = staying().count() + inputs.pinned.iter().filter(lost).count();
+            let lost = |row: &&PodRow| row.pod.terminating && Stage::of(&row.pod).lacks_node();
+            let present = staying().count() + inputs.pods.fixed().filter(lost).count();
             present >= workload.state.desired && staying().all(is_done)
         }
     };

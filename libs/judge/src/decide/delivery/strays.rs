@@ -17,13 +17,13 @@ use quorate_protection::restart::RestartCost;
 use super::{halt, replace::Replacement, rotation};
 use crate::{
     decide::{
-        facts::{PinnedPod, RolloutInputs, Times, proofs},
+        facts::{PodRow, RolloutInputs, Times, proofs},
         pods::{
             Exposure, Stage, Starts,
             stage::{down_for, running_for},
         },
     },
-    observed::{Pod, plain_pods::Attempts},
+    observed::{Part, Pod, plain_pods::Attempts},
 };
 
 /// How often the pause between attempts that are in vain doubles.
@@ -53,29 +53,29 @@ impl<'a> Strays<'a> {
 
     /// Returns `None` for a pod that is no stray, or that a rollout is going to replace.
     #[must_use]
-    pub fn evidence(&self, pinned: &PinnedPod) -> Option<Evidence> {
+    pub fn evidence(&self, row: &PodRow) -> Option<Evidence> {
         let (head, inputs, plain) = (self.head, self.inputs, &self.inputs.protected.plain);
-        let read = plain.reads.get(&pinned.pod.uid)?;
-        let wanted = self.content_of_successor(pinned)?;
+        let read = plain.reads.get(&row.pod.uid)?;
+        let wanted = self.content_of_successor(row)?;
         let is_stalled =
             halt::standing(head, inputs).is_some() || proofs::owed(head, inputs.code()).is_some();
-        let stays = if pinned.is_current {
+        let stays = if row.is_current() {
             *wanted == head.hash || inputs.is_held
         } else {
-            is_stalled || self.fails_beside_the_canary(pinned)
+            is_stalled || self.fails_beside_the_canary(row)
         };
         let has_only_newer_secrets =
             rotation::content_before(head) == Some(wanted) && plain.present == head.hash;
         let is_change_on_its_way = plain.present != head.hash && !plain.is_change_withheld;
-        if !stays || has_only_newer_secrets || (is_change_on_its_way && pinned.pod.ready) {
+        if !stays || has_only_newer_secrets || (is_change_on_its_way && row.pod.ready) {
             return None;
         }
         let has_restarted_on_change =
             plain.is_change_withheld && plain.follows_last_change(read.started_at);
         // The sources have been corrected since, but had the rejected change until then.
         let follows_take_back =
-            head.restored.is_some() && pinned.pod.health.created_at >= head.decided_at.as_second();
-        match &pinned.hash {
+            head.restored.is_some() && row.pod.health.created_at >= head.decided_at.as_second();
+        match row.hash() {
             Some(hash) if hash == wanted => plain.is_change_mounted.then_some(Evidence::Possible),
             None if !has_restarted_on_change && !follows_take_back => Some(Evidence::Possible),
             _ => Some(Evidence::Started),
@@ -84,57 +84,58 @@ impl<'a> Strays<'a> {
 
     /// A version whose pods have all missed the webhook has no content yet. It gets the published
     /// one if that has worked with its pod spec, or if its stamp asks for that, as a canary's does.
-    fn content_of_successor(&self, pinned: &PinnedPod) -> Option<&'a String> {
-        let (head, version) = (self.head, pinned.version(self.inputs.workload.as_ref()?)?);
-        let lacks_head = pinned.is_current
+    fn content_of_successor(&self, row: &PodRow) -> Option<&'a String> {
+        let (head, version) = (self.head, row.version(self.inputs.workload.as_ref()?)?);
+        let lacks_head = row.is_current()
             && version.template.stamp.is_some()
             && !version.template.is_aside()
-            && pinned.hash.as_ref().is_some_and(|hash| *hash != head.hash)
+            && row.hash().is_some_and(|hash| *hash != head.hash)
             && (version.template.is_stamped_for(head.revision)
                 || proofs::of_content(head, &head.hash, &version.template.code).is_some());
         version.hash().or(lacks_head.then_some(&head.hash))
     }
 
     /// Whether an old pod that should serve during a trial is down, and has read the change.
-    fn fails_beside_the_canary(&self, pinned: &PinnedPod) -> bool {
-        !pinned.pod.ready
-            && pinned.hash.as_ref() == Some(&self.head.hash)
+    fn fails_beside_the_canary(&self, row: &PodRow) -> bool {
+        !row.pod.ready
+            && row.hash() == Some(&self.head.hash)
             && self.head.rollout_state.baking_since.is_some()
             && halt::is_possible(self.head, self.inputs)
     }
 
     /// All of them.
-    pub fn all(&self) -> impl Iterator<Item = &'a PinnedPod> {
+    pub fn all(&self) -> impl Iterator<Item = &'a PodRow> {
         self.inputs
-            .staying_pinned()
-            .filter(|pinned| self.evidence(pinned).is_some())
+            .pods
+            .staying_fixed()
+            .filter(|row| self.evidence(row).is_some())
     }
 
     /// Whether one is known to run other content.
     #[must_use]
     pub fn run_other_content(&self) -> bool {
         self.all()
-            .any(|pinned| self.evidence(pinned) == Some(Evidence::Started))
+            .any(|row| self.evidence(row) == Some(Evidence::Started))
     }
 
     /// Whether all pods are strays that serve, and a rollout would start each successor first. That
     /// needs no room in a disruption budget.
     #[must_use]
     pub fn need_a_surplus_pod(&self) -> bool {
-        let (inputs, pods) = (self.inputs, self.inputs.staying_pinned().count());
+        let (inputs, pods) = (self.inputs, self.inputs.pods.staying_fixed().count());
         let can_surge = inputs.workload.as_ref().is_some_and(|workload| {
             workload.state.desired == pods
                 && !workload.state.is_paused
                 && workload.restart_cost == RestartCost::Nothing
         });
-        let must_go = |pinned: &PinnedPod| {
-            pinned.is_current
-                && pinned.pod.ready
+        let must_go = |row: &PodRow| {
+            row.is_current()
+                && row.pod.ready
                 && self
-                    .evidence(pinned)
+                    .evidence(row)
                     .is_some_and(|evidence| pods == 1 || evidence == Evidence::Started)
         };
-        can_surge && !inputs.is_held && pods > 0 && inputs.staying_pinned().all(must_go)
+        can_surge && !inputs.is_held && pods > 0 && inputs.pods.staying_fixed().all(must_go)
     }
 
     /// Whether a stray serves that the operator must leave to a person.
@@ -145,9 +146,8 @@ impl<'a> Strays<'a> {
             .workload
             .as_ref()
             .is_some_and(|workload| workload.state.is_paused);
-        let must_stay = |pinned: &PinnedPod| {
-            pinned.pod.ready && (is_paused || self.siblings(&pinned.pod).next().is_none())
-        };
+        let must_stay =
+            |row: &PodRow| row.pod.ready && (is_paused || self.siblings(&row.pod).next().is_none());
         self.all().any(must_stay) && !self.need_a_surplus_pod()
     }
 
@@ -162,19 +162,19 @@ impl<'a> Strays<'a> {
         let since_last = attempts.last_at.map_or(i64::MAX, |at| now - at);
         let was_in_vain = attempts
             .last_at
-            .is_some_and(|at| self.all().any(|pinned| pinned.pod.health.created_at >= at));
+            .is_some_and(|at| self.all().any(|row| row.pod.health.created_at >= at));
         if was_in_vain && since_last < Times::GRACE << attempts.in_vain.min(MAX_DOUBLINGS) {
             return None;
         }
         let failed = self
             .all()
-            .filter(|pinned| self.has_failed(pinned, replacement.starts));
+            .filter(|row| self.has_failed(row, replacement.starts));
         let failed = failed
-            .map(|pinned| &pinned.pod)
+            .map(|row| &row.pod)
             .find(|pod| replacement.replaces_at_once(pod));
         let spare = || {
             self.all()
-                .map(|pinned| &pinned.pod)
+                .map(|row| &row.pod)
                 .find(|pod| since_last >= Times::REPORT_LAG && self.can_spare(pod))
         };
         let in_vain = if was_in_vain {
@@ -191,22 +191,25 @@ impl<'a> Strays<'a> {
         ))
     }
 
-    fn has_failed(&self, pinned: &PinnedPod, starts: Starts) -> bool {
-        let pod = &pinned.pod;
+    fn has_failed(&self, row: &PodRow, starts: Starts) -> bool {
+        let pod = &row.pod;
         // A member may be recovering, or waiting for its quorum.
         let is_hang_its_fault = !pod.health.is_member
-            || self.evidence(pinned) == Some(Evidence::Started)
+            || self.evidence(row) == Some(Evidence::Started)
             || self.are_siblings_well(pod);
         match Stage::of(pod) {
             Stage::Crashing | Stage::Uncreatable => true,
             Stage::Starting => is_hang_its_fault && running_for(pod) >= starts.expected(pod),
             Stage::Unready => is_hang_its_fault && down_for(pod) >= Times::GRACE,
-            Stage::Ready | Stage::Resting | Stage::Preparing | Stage::Stranded => false,
+            Stage::Ready | Stage::Resting | Stage::Preparing | Stage::Unscheduled | Stage::Lost => {
+                false
+            }
         }
     }
 
     fn can_spare(&self, pod: &Pod) -> bool {
-        let pods = self.inputs.staying_pinned().count() + self.inputs.protected.shut_out.len();
+        let pods = self.inputs.pods.staying_fixed().count()
+            + self.inputs.pods.playing(Part::ShutOut).count();
         let is_complete = self.inputs.workload.as_ref().is_some_and(|workload| {
             !workload.state.is_paused
                 && workload.refused_since.is_none()
@@ -228,11 +231,12 @@ impl<'a> Strays<'a> {
         }
         let is_current = self
             .inputs
-            .staying_pinned()
-            .any(|pinned| pinned.is_current && pinned.pod.uid == pod.uid);
-        let all = self.inputs.pinned.iter().map(|pinned| &pinned.pod);
+            .pods
+            .staying_fixed()
+            .any(|row| row.is_current() && row.pod.uid == pod.uid);
+        let all = self.inputs.pods.fixed().map(|row| &row.pod);
         all.filter(move |other| {
-            let is_gone = other.terminating && Stage::of(other) == Stage::Stranded;
+            let is_gone = other.terminating && Stage::of(other).lacks_node();
             other.uid != pod.uid && (is_current || owner(other) == owner(pod)) && !is_gone
         })
     }

@@ -11,13 +11,10 @@ use quorate_crds::{
     head::Head, pod_id,
 };
 
-use super::{Timeline, Times, Verdict, proofs};
+use super::{PodRow, PodTable, Timeline, Times, Verdict, proofs};
 use crate::observed::{
-    GateState, ObservedWorkload, Pod, ReplicaReport, Succession, TemplateVersion,
-    health::{Lifetime, PodTemplate},
-    jobs::JobPod,
-    plain_pods::PlainPods,
-    protections::Guard,
+    GateState, ObservedWorkload, Pod, ReplicaReport, Succession, health::Lifetime,
+    plain_pods::PlainPods, protections::Guard,
 };
 
 /// What the restarts say about the published revision.
@@ -61,81 +58,10 @@ impl RestartOutcome {
     }
 }
 
-/// A pod whose content was fixed when it was created, by an annotation that names a revision or by
-/// the copies of a protected workload.
-#[derive(Clone, Debug)]
-pub struct PinnedPod {
-    /// The pod.
-    pub pod: Pod,
-    /// The hash of its content, if that is known.
-    pub hash: Option<String>,
-    /// Whether the pod has the present template of the protected workload. Always true for a pod
-    /// whose annotation names a revision.
-    pub is_current: bool,
-    /// The same for the pod spec alone.
-    pub has_current_code: bool,
-}
-
-impl PinnedPod {
-    /// Whether the pod tries the content of this revision.
-    #[must_use]
-    pub fn has(&self, head: &Head) -> bool {
-        self.has_current_code && self.hash.as_ref() == Some(&head.hash)
-    }
-
-    /// The version of a protected workload that the pod was made from.
-    #[must_use]
-    pub fn version<'a>(&self, workload: &'a ObservedWorkload) -> Option<&'a TemplateVersion> {
-        workload.version_of(self.pod.health.origin.as_ref()?)
-    }
-
-    /// Whether the pod uses its sources, because the API server refused it with copies.
-    #[must_use]
-    pub fn was_refused(&self) -> bool {
-        (self.pod.health.origin.as_ref()).is_some_and(|origin| origin.was_refused)
-    }
-
-    /// Whether the pod uses copies of its sources.
-    #[must_use]
-    pub fn has_copies(&self) -> bool {
-        self.pod
-            .health
-            .origin
-            .as_ref()
-            .is_some_and(|of| of.copies.is_some())
-    }
-}
-
-/// A pod that kubelet has ended for exceeding its own limits.
-#[derive(Clone, Debug)]
-pub struct EvictedPod {
-    /// The pod.
-    pub pod: Pod,
-    /// The revision that it had.
-    pub revision: i64,
-    /// Since when it had that, in Unix seconds.
-    pub since: i64,
-}
-
-/// A pod that waits for its first files, and that `spec.access` leaves out or has left out.
-#[derive(Clone, Debug)]
-pub struct WaitingPod {
-    /// Its name.
-    pub name: String,
-    /// What to do, unless it has just got its access.
-    pub remedy: Option<String>,
-    /// Whether it has waited for so long that it cannot have a Role of its own.
-    pub is_overdue: bool,
-}
-
 /// The facts that only a protected workload has.
 #[derive(Clone, Debug, Default)]
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct ProtectedFacts {
-    /// The pods that a halt keeps from running. They are in no other list.
-    pub shut_out: Vec<Pod>,
-    /// The pods that are not expected to become ready. They are in no other list.
-    pub standbys: Vec<PinnedPod>,
     /// What its pods without copies have read.
     pub plain: Arc<PlainPods>,
     /// Whether only the label of the namespace asks for the workload's protection.
@@ -171,29 +97,14 @@ pub enum Preliminary {
 #[derive(Clone, Debug)]
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct RolloutInputs {
-    /// The living pods that match the selector. Without a selector: those that report.
-    pub pods: Vec<Pod>,
-    /// The pods that take no part, since their nodes do not answer. They are in no other list.
-    pub away: Vec<Pod>,
-    /// The pods that were evicted lately for their own limits. They are in no other list.
-    pub evicted: Vec<EvictedPod>,
-    /// The pods that may not read the config, whether selected or not. Only the status shows them.
-    pub without_access: Vec<WaitingPod>,
+    /// The pods.
+    pub pods: PodTable,
     /// The pods that had the content of the last rollback.
     pub victims: Option<PodSet>,
     /// Whether a pod has ended so lately that its successor may not exist yet.
     pub has_lost_pods: bool,
-    /// Whether a pod asks for the config, and has no files yet.
-    pub has_starting_pods: bool,
-    /// The name of the oldest such pod.
+    /// The name of the oldest pod that asks for the config, and has no files yet.
     pub oldest_starting_pod: Option<String>,
-    /// The templates of the starting pods that will follow the published Secret.
-    pub starting: Vec<PodTemplate>,
-    /// How many of them wait until the first pod of their restart has passed. They are in no other
-    /// list.
-    pub waiting_pods: usize,
-    /// The pods of Jobs that read the config, while they start or a change concerns them.
-    pub jobs: Vec<JobPod>,
     /// By their names, the protected Deployments whose sidecars read the config.
     pub guards: BTreeMap<String, Guard>,
     /// Whether the error rates that pods declare are compared, although no gate asks for that.
@@ -202,8 +113,6 @@ pub struct RolloutInputs {
     pub replicas: BTreeMap<String, ReplicaReport>,
     /// By pod uid, the published revision that the operator announced to pods without a sidecar.
     pub notified_revisions: BTreeMap<String, i64>,
-    /// The further pods whose content is fixed. They get a revision only by their replacement.
-    pub pinned: Vec<PinnedPod>,
     /// The protected workload.
     pub workload: Option<Arc<ObservedWorkload>>,
     /// What else is known of the protected workload.
@@ -298,10 +207,10 @@ impl RolloutInputs {
     /// copies.
     #[must_use]
     pub fn is_aside(&self) -> bool {
-        let is_plain = |pinned: &PinnedPod| pinned.is_current && !pinned.has_copies();
+        let is_plain = |row: &PodRow| row.is_current() && !row.has_copies();
         (self.workload.as_ref()).is_some_and(|workload| workload.template.is_aside())
-            || (self.staying_pinned().any(PinnedPod::was_refused)
-                && self.staying_pinned().all(is_plain))
+            || (self.pods.staying_fixed().any(PodRow::was_refused)
+                && self.pods.staying_fixed().all(is_plain))
     }
 
     /// Whether changes are kept from pods that use their sources. Without copies nothing can be
@@ -317,32 +226,27 @@ impl RolloutInputs {
 
     /// Whether the pod spec of a protected workload's pod has worked with that pod's content.
     #[must_use]
-    pub fn is_proven(&self, pinned: &PinnedPod, head: &Head) -> bool {
+    pub fn is_proven(&self, row: &PodRow, head: &Head) -> bool {
         let proof = || {
             let version = self
                 .workload
                 .as_ref()?
-                .version_of(pinned.pod.health.origin.as_ref()?)?;
-            proofs::of_content(head, pinned.hash.as_ref()?, &version.template.code)
+                .version_of(row.pod.health.origin.as_ref()?)?;
+            proofs::of_content(head, row.hash()?, &version.template.code)
         };
         proof().is_some()
     }
 
     /// The pods that report and are not being deleted, with their reports.
     pub fn reporting(&self) -> impl Iterator<Item = (&Pod, &ReplicaReport)> {
-        let staying = self.pods.iter().filter(|pod| !pod.terminating);
+        let staying = self.pods.staying_followers();
         staying.filter_map(|pod| Some((pod, self.replicas.get(&pod.uid)?)))
-    }
-
-    /// The pods with fixed content that are not being deleted.
-    pub fn staying_pinned(&self) -> impl Iterator<Item = &PinnedPod> {
-        self.pinned.iter().filter(|of| !of.pod.terminating)
     }
 
     /// Whether only restarts can try a revision, since no pod follows the published Secret.
     #[must_use]
     pub fn is_for_restarts(&self) -> bool {
-        self.pods.is_empty() && self.restarts != RestartOutcome::NoWorkloads
+        !self.pods.has_followers() && self.restarts != RestartOutcome::NoWorkloads
     }
 
     /// The reporting pods that can follow the published Secret.
@@ -352,26 +256,15 @@ impl RolloutInputs {
 
     /// The reporting pods whose health and refusals count against their files.
     pub fn judging(&self) -> impl Iterator<Item = (&Pod, &ReplicaReport)> {
-        self.reporting().filter(|(pod, _)| pod.health.role.judges())
+        self.reporting().filter(|(pod, _)| pod.rights().judges)
     }
 
     /// Whether any pod with a sidecar is meant to run until it is deleted.
     #[must_use]
     pub fn has_serving_pods(&self) -> bool {
-        let mut reporting = self.reporting().map(|(pod, _)| pod).chain(&self.away);
-        reporting.any(|pod| pod.health.lifetime == Lifetime::Service) || !self.starting.is_empty()
-    }
-
-    /// The templates of all pods that stay, including those that have no files yet.
-    pub fn templates(&self) -> impl Iterator<Item = &PodTemplate> {
-        let staying = self.pods.iter().filter(|pod| !pod.terminating);
-        let listed = staying.filter_map(|pod| pod.health.template.as_deref());
-        listed.chain(&self.starting)
-    }
-
-    /// The templates of the pods on lost nodes. Each may come back, also one that is being deleted.
-    pub fn templates_away(&self) -> impl Iterator<Item = &PodTemplate> {
-        (self.away.iter()).filter_map(|pod| pod.health.template.as_deref())
+        let mut reporting = self.reporting().map(|(pod, _)| pod).chain(self.pods.away());
+        reporting.any(|pod| pod.health.lifetime == Lifetime::Service)
+            || self.pods.starting().next().is_some()
     }
 
     /// Whether the first pod of a release that began at this time may be yet to come.
@@ -386,9 +279,15 @@ impl RolloutInputs {
             ends_at.is_some_and(|end| now <= end + Times::REPORT_LAG)
                 || (self.has_lost_pods && pod.health.is_member)
         };
-        let has_successor = || self.templates().any(|pod| pod.created_at >= at.as_second());
+        let has_successor = || {
+            self.pods
+                .templates()
+                .any(|pod| pod.created_at >= at.as_second())
+        };
         age < Times::RELEASE_LAG
-            || (age < Times::RELEASE_LEAD && self.pods.iter().any(is_ending) && !has_successor())
+            || (age < Times::RELEASE_LEAD
+                && self.pods.followers().any(is_ending)
+                && !has_successor())
     }
 
     /// Whether a pod is an eligible voter: it was ready when the candidate was created, is ready
@@ -431,10 +330,10 @@ impl RolloutInputs {
 /// Lists the ready pods as the candidate's annotation stores them, with about 13 bytes for each
 /// pod.
 #[must_use]
-pub fn encode_voters(pods: &[Pod]) -> String {
+pub fn encode_voters(pods: &PodTable) -> String {
     let voters: Vec<String> = pods
-        .iter()
-        .filter(|pod| pod.ready && !pod.terminating)
+        .staying_followers()
+        .filter(|pod| pod.ready)
         .map(|pod| pod_id(&pod.uid))
         .collect();
     voters.join(",")

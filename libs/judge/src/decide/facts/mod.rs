@@ -3,7 +3,9 @@
 mod causes;
 mod inputs;
 mod inputs_hash;
+mod pod_table;
 pub mod proofs;
+mod rule;
 mod times;
 mod types;
 pub mod words;
@@ -15,6 +17,8 @@ use quorate_crds::{DistributedConfigSpec, Rollout};
 pub use causes::Traits;
 pub use inputs::*;
 pub use inputs_hash::{inputs_hash, secrets_hash, shared_digest};
+pub use pod_table::{AccessWait, FixedContent, PodRow, PodTable, Runs};
+pub use rule::Rule;
 pub use times::{Arrival, Phase, Timeline, Times, Window};
 pub use types::*;
 

@@ -2,12 +2,13 @@
 
 use jiff::Timestamp;
 use quorate_crds::{
-    DistributedConfigSpec, RollbackCause, RolledBack, RolloutState, Span, head::Bundle,
+    ActiveRollout, DistributedConfigSpec, RollbackCause, RolledBack, RolloutState, Span,
+    head::{Bundle, Head},
 };
 use quorate_resolve::Problems;
 use sha2::{Digest, Sha256};
 
-use super::RolloutInputs;
+use super::{RolloutInputs, Rule};
 use crate::observed::{Log, ObservedCandidate, ObservedHead, PublishedHead, Version};
 
 /// The content that the layers produce.
@@ -111,6 +112,30 @@ pub struct DecisionInput<'a> {
     pub inputs: &'a RolloutInputs,
 }
 
+impl<'a> DecisionInput<'a> {
+    /// The published Secret, if it is whole and this config's.
+    #[must_use]
+    pub const fn published(&self) -> Option<&'a PublishedHead> {
+        match self.observed {
+            ObservedHead::Owned(published) => Some(published),
+            _ => None,
+        }
+    }
+
+    /// Its revision.
+    #[must_use]
+    pub fn head(&self) -> Option<&'a Head> {
+        Some(&self.published()?.head)
+    }
+
+    /// That revision with its active rollout, if it has one.
+    #[must_use]
+    pub fn active(&self) -> Option<(&'a Head, &'a ActiveRollout)> {
+        let head = self.head()?;
+        Some((head, head.rollout_state.rollout.as_ref()?))
+    }
+}
+
 /// Why content must not stay with the pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
@@ -210,6 +235,8 @@ pub enum Action {
 /// An action and the progress of the rollout.
 #[derive(Clone, Debug)]
 pub struct Decision {
+    /// The rule that has chosen the action, or has asked for a consistent read before it.
+    pub rule: Rule,
     /// The next write.
     pub action: Action,
     /// The progress of the active rollout.
@@ -218,13 +245,53 @@ pub struct Decision {
     pub problems: Option<Problems>,
 }
 
-impl From<Action> for Decision {
-    fn from(action: Action) -> Self {
-        Self {
-            action,
+impl Action {
+    /// The decision in which this rule has chosen the action.
+    #[must_use]
+    pub const fn by(self, rule: Rule) -> Decision {
+        Decision {
+            rule,
+            action: self,
             progress: None,
             problems: None,
         }
+    }
+
+    /// The action if these inputs come from a consistent read, and otherwise such a read.
+    #[must_use]
+    pub fn if_relisted(self, inputs: &RolloutInputs) -> Self {
+        if inputs.relisted { self } else { Self::Relist }
+    }
+
+    /// Whether it leaves everything as it is.
+    #[must_use]
+    pub const fn writes_nothing(&self) -> bool {
+        matches!(self, Self::NoOp(_) | Self::Block(_))
+    }
+
+    /// Its name for the log. The rest may have the content of Secrets.
+    #[must_use]
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::NoOp(_) => "NoOp",
+            Self::Publish(_) => "Publish",
+            Self::UpdateProvenance(_) => "UpdateProvenance",
+            Self::Restore { .. } => "Restore",
+            Self::CreateCandidate(_) => "CreateCandidate",
+            Self::UpdateRollout(_) => "UpdateRollout",
+            Self::PublishCandidate => "PublishCandidate",
+            Self::DeleteCandidate(_) => "DeleteCandidate",
+            Self::Relist => "Relist",
+            Self::Block(_) => "Block",
+        }
+    }
+}
+
+impl Decision {
+    /// Replaces the action by that of another rule. The progress stays.
+    pub fn overrule(&mut self, rule: Rule, action: Action) {
+        self.rule = rule;
+        self.action = action;
     }
 }
 

@@ -1,9 +1,8 @@
-//! Decides once which pods take part: a pod on a node that does not answer takes none.
+//! Finds the pods with a sidecar whose nodes do not answer.
 //!
 //! Such a pod can neither try a change nor tell how it fares, and may stay for as long as its node
-//! is away. So it leaves the lists before any rule chooses, counts or compares pods. Guarantees
-//! that at least one pod stays in the lists, so that no step passes and no config is ready without
-//! a witness.
+//! is away. So it takes no part. Guarantees that at least one pod does, so that no step passes and
+//! no config is ready without a witness.
 
 use std::collections::BTreeSet;
 
@@ -11,37 +10,46 @@ use quorate_crds::{head::Head, pod_id};
 
 use crate::{
     decide::facts::{RolloutInputs, Times},
-    observed::{Pod, health::PodHealth},
+    observed::{
+        Pod,
+        health::{PodHealth, PodTemplate},
+    },
 };
 
-/// Moves the pods that take no part to `inputs.away`, and forgives what a lost node did to a pod.
-pub fn set_aside(inputs: &mut RolloutInputs, head: Option<&Head>) {
-    let lost = inputs
-        .pods
-        .iter()
-        .filter(|pod| pod.health.lost_at.is_some());
-    // Kubernetes marks only the pods that were ready, so the others are known by their node.
-    let lost_nodes: BTreeSet<_> = lost.filter_map(|pod| pod.health.node.clone()).collect();
-    let is_lost = |pod: &Pod| {
-        let node = pod.health.node.as_ref();
-        pod.health.lost_at.is_some() || node.is_some_and(|node| lost_nodes.contains(node))
-    };
-    let is_away = |pod: &Pod| is_lost(pod) || is_returning(pod) || is_silent(pod, head, inputs);
-    let away: BTreeSet<_> = (inputs.pods.iter())
-        .filter(|pod| is_away(pod))
-        .map(|pod| pod.uid.clone())
-        .collect();
-    let mut reporting = inputs.reporting();
-    let has_witness = reporting.any(|(pod, _)| !away.contains(&pod.uid));
-    drop(reporting);
-    if has_witness && !away.is_empty() {
-        let all = std::mem::take(&mut inputs.pods).into_iter();
-        (inputs.away, inputs.pods) = all.partition(|pod| away.contains(&pod.uid));
-        (inputs.starting).retain(|pod| pod.node.iter().all(|node| !lost_nodes.contains(node)));
+/// The followers that are to take no part, and the lost nodes among theirs.
+#[derive(Default)]
+pub struct Absences {
+    /// The uids of the pods.
+    pub pods: BTreeSet<String>,
+    nodes: BTreeSet<Box<str>>,
+}
+
+impl Absences {
+    /// Whether the pod of this template is on a lost node.
+    #[must_use]
+    pub fn has_node_of(&self, template: &PodTemplate) -> bool {
+        template.node.iter().any(|node| self.nodes.contains(node))
     }
-    let pinned = inputs.pinned.iter_mut().map(|pinned| &mut pinned.pod);
-    for pod in inputs.pods.iter_mut().chain(pinned) {
-        forgive_absence(&mut pod.health);
+}
+
+/// The followers that are away; none if no pod that reports would be left.
+#[must_use]
+pub fn followers_away(inputs: &RolloutInputs, head: Option<&Head>) -> Absences {
+    let is_marked = |pod: &Pod| pod.health.lost_at.is_some();
+    // Kubernetes marks only the pods that were ready, so the others are known by their node.
+    let marked = inputs.pods.followers().filter(|pod| is_marked(pod));
+    let nodes: BTreeSet<_> = marked.filter_map(|pod| pod.health.node.clone()).collect();
+    let is_away = |pod: &&Pod| {
+        let has_lost_node = pod.health.node.iter().any(|node| nodes.contains(node));
+        is_marked(pod) || has_lost_node || is_returning(pod) || is_silent(pod, head, inputs)
+    };
+    let away = inputs.pods.followers().filter(is_away);
+    let pods: BTreeSet<_> = away.map(|pod| pod.uid.clone()).collect();
+    let has_witness = inputs.reporting().any(|(pod, _)| !pods.contains(&pod.uid));
+    if has_witness {
+        Absences { pods, nodes }
+    } else {
+        Absences::default()
     }
 }
 
@@ -78,7 +86,7 @@ fn is_silent(pod: &Pod, head: Option<&Head>, inputs: &RolloutInputs) -> bool {
 
 /// Drops the crashes and the losses of readiness that began while a pod's node was away, or in the
 /// first moments after its return. A pod that stays down for longer than a start counts again.
-fn forgive_absence(health: &mut PodHealth) {
+pub fn forgive(health: &mut PodHealth) {
     let Some((from, back_at)) = health.absence else {
         return;
     };

@@ -10,8 +10,8 @@ use quorate_crds::{ActiveRollout, head::Head};
 
 use super::{Exposure, Stage, canaries, readers, started};
 use crate::{
-    decide::facts::{PinnedPod, RolloutInputs, proofs},
-    observed::{Pod, health::Role},
+    decide::facts::{PodRow, RolloutInputs, proofs},
+    observed::{Part, Pod},
 };
 
 /// The pods on both sides of a change.
@@ -41,11 +41,11 @@ impl<'a> Groups<'a> {
             .following()
             .filter(|(_, report)| !report.has_files_of(active.proposal.revision))
             .map(|(pod, _)| pod)
-            .filter(|pod| pod.health.role != Role::Aside);
-        let pinned = inputs.staying_pinned().map(|pinned| &pinned.pod);
+            .filter(|pod| pod.part != Part::Aside);
+        let row = inputs.pods.staying_fixed().map(|row| &row.pod);
         let new = canaries(active, inputs);
         Self {
-            old: comparable(&new, unchanged.chain(pinned).collect()),
+            old: comparable(&new, unchanged.chain(row).collect()),
             new,
             began: Some(active.since),
         }
@@ -80,15 +80,15 @@ fn comparable<'a>(new: &[Exposure<'_>], old: Vec<&'a Pod>) -> Vec<&'a Pod> {
 #[must_use]
 pub fn old_pods<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<&'a Pod> {
     let stall = proofs::owed(head, inputs.code());
-    let was_canary = |pinned: &PinnedPod| {
-        pinned.has_current_code
-            && stall.is_some_and(|stall| pinned.hash.as_ref() == Some(&stall.hash))
+    let was_canary = |row: &PodRow| {
+        row.has_current_code() && stall.is_some_and(|stall| row.hash() == Some(&stall.hash))
     };
     let old = inputs
-        .staying_pinned()
-        .filter(|pinned| !pinned.has(head) && !was_canary(pinned));
+        .pods
+        .staying_fixed()
+        .filter(|row| !row.has(head) && !was_canary(row));
     let (stranded, placed): (Vec<_>, Vec<_>) = old
-        .map(|pinned| &pinned.pod)
-        .partition(|pod| Stage::of(pod) == Stage::Stranded);
+        .map(|row| &row.pod)
+        .partition(|pod| Stage::of(pod).lacks_node());
     if placed.is_empty() { stranded } else { placed }
 }

@@ -23,8 +23,8 @@ mod victims;
 use quorate_crds::{ActiveRollout, IntOrPercent, Rollout, Span, Strategy, head::Head};
 use quorate_protection::bake;
 
-use super::facts::{Arrival, RolloutInputs, Times, Window, proofs};
-use crate::observed::Pod;
+use super::facts::{Arrival, RolloutInputs, Runs, Times, Window, proofs};
+use crate::observed::{Part, Pod};
 
 pub use exposure::{Baseline, Exposure};
 pub use groups::{Groups, old_pods};
@@ -40,7 +40,7 @@ pub use victims::{Damage, Victims};
 #[must_use]
 pub fn canaries<'a>(active: &ActiveRollout, inputs: &'a RolloutInputs) -> Vec<Exposure<'a>> {
     let exposed = inputs.following().filter(|(pod, report)| {
-        pod.health.role.tries() && report.has_files_of(active.proposal.revision)
+        pod.rights().tries && report.has_files_of(active.proposal.revision)
     });
     exposed
         .map(|(pod, report)| Exposure {
@@ -70,8 +70,8 @@ pub fn readers<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<Exposure<'a>> 
     };
     inputs
         .pods
-        .iter()
-        .filter(|pod| !pod.terminating && pod.health.role.judges())
+        .followers()
+        .filter(|pod| !pod.terminating && pod.rights().judges)
         .filter_map(exposure)
         .collect()
 }
@@ -83,19 +83,22 @@ pub fn started<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<Exposure<'a>> 
         pod,
         since: pod.health.origin.as_ref().map_or(0, |of| of.created_at),
     };
-    let exposed = inputs.staying_pinned().filter(|pod| pod.has(head));
+    let exposed = inputs.pods.staying_fixed().filter(|pod| pod.has(head));
     exposed.map(|of| exposure(&of.pod)).collect()
 }
 
 /// The pods that were evicted with a revision, for their own limits.
 fn evicted(revision: i64, inputs: &RolloutInputs) -> impl Iterator<Item = Exposure<'_>> {
-    let own = inputs
-        .evicted
-        .iter()
-        .filter(move |of| of.revision == revision);
-    own.map(|of| Exposure {
-        pod: &of.pod,
-        since: of.since,
+    let evicted = inputs.pods.playing(Part::Evicted);
+    evicted.filter_map(move |row| match row.runs {
+        Runs::Ended {
+            revision: own,
+            since,
+        } if own == revision => Some(Exposure {
+            pod: &row.pod,
+            since,
+        }),
+        _ => None,
     })
 }
 
@@ -106,7 +109,7 @@ pub fn starts(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Starts 
         let alike = proofs::of_code(head, code).or(head.rollout_state.proven.first());
         (alike.map(|proof| proof.start), Arrival::Stamp { code })
     } else {
-        let earlier = inputs.pinned.iter().filter(|pod| !pod.has(head));
+        let earlier = inputs.pods.fixed().filter(|pod| !pod.has(head));
         let restart_age = inputs.last_restart_age;
         // The pods that have shown how long a start takes may all be gone. The newest record of a
         // successful start then gives that time.
@@ -117,7 +120,7 @@ pub fn starts(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Starts 
             .first()
             .map(|known| known.start);
         (
-            start_up(earlier.map(|pinned| &pinned.pod).chain(&inputs.pods)).or(recorded),
+            start_up(earlier.map(|row| &row.pod).chain(inputs.pods.followers())).or(recorded),
             Arrival::Pin { restart_age },
         )
     };
@@ -134,14 +137,14 @@ pub fn starts(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Starts 
 /// Whether the new pods are surge pods, which run in addition to the pods that serve. Without a
 /// protected workload, the only sign of that is a ready pod of a ReplicaSet on other content.
 fn has_surplus(head: &Head, inputs: &RolloutInputs) -> bool {
-    let mut ready = inputs.staying_pinned().filter(|pinned| pinned.pod.ready);
+    let mut ready = inputs.pods.staying_fixed().filter(|row| row.pod.ready);
     match &inputs.workload {
         Some(workload) => {
-            ready.next().is_some() && inputs.staying_pinned().count() > workload.state.desired
+            ready.next().is_some() && inputs.pods.staying_fixed().count() > workload.state.desired
         }
-        None => ready.any(|pinned| {
-            let origin = pinned.pod.health.origin.as_ref();
-            !pinned.has(head) && origin.is_some_and(|origin| origin.version.is_empty())
+        None => ready.any(|row| {
+            let origin = row.pod.health.origin.as_ref();
+            !row.has(head) && origin.is_some_and(|origin| origin.version.is_empty())
         }),
     }
 }
@@ -266,7 +269,7 @@ pub fn is_in_doubt(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bo
     // A failure that has not rolled the revision back in the observation period was a stray
     // failure. After that period, only a grave failure keeps the revision in doubt.
     let has_passed = rollout.health_gate().is_some()
-        && inputs.pinned.is_empty()
+        && !inputs.pods.has_fixed()
         && !finding.window().covers(inputs.now.as_second());
     finding.is_suspect() && (!has_passed || finding.is_grave())
 }

@@ -97,7 +97,7 @@ fn downtime(pod: &Pod, starts: Starts, trial_began: i64) -> Option<i64> {
     match Stage::of(pod) {
         _ if is_at_work(pod) => None,
         Stage::Starting | Stage::Preparing if starts.at_any_time().failure(pod).is_none() => None,
-        Stage::Stranded => {
+        Stage::Unscheduled | Stage::Lost => {
             (health.created_at <= trial_began).then_some(health.listed_at - health.created_at)
         }
         _ => Some(down_for(pod)),

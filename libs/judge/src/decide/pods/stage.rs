@@ -10,8 +10,10 @@ use crate::{
 pub enum Stage {
     /// It serves.
     Ready,
-    /// It has no node, or its node does not answer.
-    Stranded,
+    /// The scheduler has found no node for it.
+    Unscheduled,
+    /// Its node does not answer, or has only just come back.
+    Lost,
     /// It waits for its images, its volumes or its sidecar.
     Preparing,
     /// Kubelet cannot create one of its containers.
@@ -35,7 +37,7 @@ impl Stage {
             return Self::Ready;
         }
         if start.is_unplaced {
-            return Self::Stranded;
+            return Self::Unscheduled;
         }
         if start.uncreatable_since.is_some() {
             return Self::Uncreatable;
@@ -51,17 +53,26 @@ impl Stage {
         match (start.running_since, health.lasting()) {
             (None, _) => Self::Preparing,
             // Its containers were ready when kubelet last reported.
-            (Some(_), None) => Self::Stranded,
+            (Some(_), None) => Self::Lost,
             (Some(running_since), Some(down)) if down.from > running_since => Self::Unready,
             (Some(_), Some(_)) if repeats_its_crash(pod) => Self::Crashing,
             (Some(_), Some(_)) => Self::Starting,
         }
     }
 
+    /// Whether the pod has no node that works.
+    #[must_use]
+    pub const fn lacks_node(self) -> bool {
+        matches!(self, Self::Unscheduled | Self::Lost)
+    }
+
     /// Whether the pod has shown anything of its content, or is about to.
     #[must_use]
     pub const fn is_witness(self) -> bool {
-        !matches!(self, Self::Stranded | Self::Preparing | Self::Resting)
+        !matches!(
+            self,
+            Self::Unscheduled | Self::Lost | Self::Preparing | Self::Resting
+        )
     }
 
     /// Whether nothing runs in the pod that could be lost.

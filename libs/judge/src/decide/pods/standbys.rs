@@ -13,37 +13,36 @@ use super::{
     starts,
 };
 use crate::{
-    decide::facts::{PinnedPod, RolloutInputs, Times, proofs},
-    observed::Availability,
+    decide::facts::{PodRow, RolloutInputs, Times, proofs},
+    observed::{Availability, Part},
 };
 
-fn stands_by(pinned: &PinnedPod) -> bool {
-    let (pod, crashes) = (&pinned.pod, pinned.pod.health.crashes());
+/// Whether a pod runs without a crash, and without being ready.
+#[must_use]
+pub fn stands_by(row: &PodRow) -> bool {
+    let (pod, crashes) = (&row.pod, row.pod.health.crashes());
     // A leader exits when it loses its lease.
     let is_calm = crashes == 0 || running_for(pod) >= Times::LOOKBACK;
     !pod.terminating && is_calm && matches!(Stage::of(pod), Stage::Starting | Stage::Unready)
 }
 
-/// Takes the standbys out of the workload, unless there are more than `expected`.
-pub fn set_aside(inputs: &mut RolloutInputs, expected: Option<usize>) {
-    let count = inputs
-        .pinned
-        .iter()
-        .filter(|pinned| stands_by(pinned))
-        .count();
-    if count == 0
-        || Some(count) > expected
-        || !inputs.staying_pinned().any(|pinned| pinned.pod.ready)
-    {
+/// Whether such pods are standbys: a pod serves, and they are no more than `expected`.
+#[must_use]
+pub fn are_expected(inputs: &RolloutInputs, expected: Option<usize>) -> bool {
+    let count = inputs.pods.fixed().filter(|row| stands_by(row)).count();
+    Some(count) <= expected && inputs.pods.staying_fixed().any(|row| row.pod.ready)
+}
+
+/// Takes the standbys out of the replicas that the workload wants.
+pub fn shrink_workload(inputs: &mut RolloutInputs) {
+    let count = inputs.pods.playing(Part::Standby).count();
+    if count == 0 {
         return;
     }
-    inputs.protected.standbys = inputs
-        .pinned
-        .extract_if(.., |pinned| stands_by(pinned))
-        .collect();
     let ready = inputs
-        .staying_pinned()
-        .filter(|pinned| pinned.pod.ready)
+        .pods
+        .staying_fixed()
+        .filter(|row| row.pod.ready)
         .count();
     if let Some(workload) = &mut inputs.workload {
         let state = &mut Arc::make_mut(workload).state;
@@ -59,10 +58,10 @@ pub fn set_aside(inputs: &mut RolloutInputs, expected: Option<usize>) {
 pub fn count(health: &mut HealthState, (rollout, head): (&Rollout, &Head), inputs: &RolloutInputs) {
     let is_proven =
         (inputs.code()).is_some_and(|code| proofs::of_content(head, &head.hash, code).is_some());
-    let all = || inputs.staying_pinned().chain(&inputs.protected.standbys);
-    let is_steady = |pinned: &&PinnedPod| {
+    let all = || inputs.pods.counted_fixed();
+    let is_steady = |row: &&PodRow| {
         Exposure {
-            pod: &pinned.pod,
+            pod: &row.pod,
             since: 0,
         }
         .is_steady(0)
@@ -71,16 +70,15 @@ pub fn count(health: &mut HealthState, (rollout, head): (&Rollout, &Head), input
     if head.rollout_state.baking_since.is_some()
         || !is_proven
         || steady == 0
-        || !all().all(|pinned| pinned.has(head))
+        || !all().all(|row| row.has(head))
     {
         return;
     }
     let starts = starts(rollout, head, inputs);
-    let has_lasted = |pinned: &&PinnedPod| {
-        stands_by(pinned) && down_for(&pinned.pod) >= starts.expected(&pinned.pod)
-    };
+    let has_lasted =
+        |row: &&PodRow| stands_by(row) && down_for(&row.pod) >= starts.expected(&row.pod);
     let desired = (inputs.workload.as_ref()).map_or(0, |workload| workload.state.desired);
-    let unready = (desired + inputs.protected.standbys.len()).saturating_sub(steady);
+    let unready = (desired + inputs.pods.playing(Part::Standby).count()).saturating_sub(steady);
     let positive = |count: usize| (count > 0).then_some(count);
     health.standbys = health.standbys.min(positive(unready));
     health.next_standbys = health

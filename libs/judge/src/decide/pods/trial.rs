@@ -12,8 +12,8 @@ use super::{Baseline, Exposure, OldSide, Starts, restarted, stage::down_for};
 use crate::{
     decide::facts::{Times, Verdict, Window, words::name_list},
     observed::{
-        Pod,
-        health::{Incident, Lifetime, Role},
+        Part, Pod,
+        health::{Incident, Lifetime},
     },
 };
 
@@ -184,7 +184,7 @@ impl<'a> Trial<'a> {
                 // A new pod of a release may have been unhealthy only because it lacked the
                 // release's content. If it keeps crashing with that content too, it has failed.
                 Baseline::Unhealthy
-                    if health.role == Role::New && !one.pod.ready && one.failed_starts() > 1 =>
+                    if one.pod.part == Part::New && !one.pod.ready && one.failed_starts() > 1 =>
                 {
                     return Evidence::Failed(format!("{} keeps crashing", one.pod.name));
                 }
@@ -489,14 +489,11 @@ impl<'a> Finding<'a> {
             .with(Evidence::Excused)
             .filter(|exposure| !exposure.has_relapsed());
         let of_release = || {
-            let all = self
-                .witnesses
-                .iter()
-                .map(|witness| &witness.exposure.pod.health);
-            all.filter(|health| health.role == Role::New)
+            let all = self.witnesses.iter().map(|witness| witness.exposure.pod);
+            all.filter(|pod| pod.part == Part::New)
         };
-        let lacks_image =
-            of_release().next().is_some() && of_release().all(|pod| pod.first_start.is_none());
+        let lacks_image = of_release().next().is_some()
+            && of_release().all(|pod| pod.health.first_start.is_none());
         lacks_image || !self.witnesses.is_empty() && waiting.count() == self.witnesses.len()
     }
 
@@ -508,7 +505,7 @@ impl<'a> Finding<'a> {
         let others = self.witnesses.iter();
         let others = others.filter(|witness| witness.evidence != Evidence::Sound);
         let others: BTreeSet<_> = others.map(|witness| &witness.exposure.pod.uid).collect();
-        let is_new = |pod: &Pod| pod.health.role == Role::New;
+        let is_new = |pod: &Pod| pod.part == Part::New;
         let running = pods.iter().filter(|pod| is_new(pod) && pod.ready);
         let running: BTreeSet<_> = running.map(|pod| &pod.health.workload).collect();
         let follows_others = |pod: &Pod| {

@@ -35,13 +35,13 @@ fn after_work(end: &Incident) -> Option<UsualExit> {
 #[must_use]
 pub fn before_change(head: &Head, inputs: &RolloutInputs) -> Vec<UsualExit> {
     let proven = inputs
-        .pinned
-        .iter()
-        .filter(|pinned| inputs.is_proven(pinned, head));
+        .pods
+        .fixed()
+        .filter(|row| inputs.is_proven(row, head));
     let readers = inputs
         .following()
         .filter(|(_, report)| report.has_files_of(head.revision));
-    let pods: Vec<_> = (proven.map(|pinned| &pinned.pod))
+    let pods: Vec<_> = (proven.map(|row| &row.pod))
         .chain(readers.map(|(pod, _)| pod))
         .map(|pod| &pod.health)
         .collect();
@@ -94,8 +94,7 @@ pub fn excuse(inputs: &mut RolloutInputs, rollout: &Rollout, head: &Head) {
             is_alike(usual, &exit) && exit.seconds.saturating_mul(SPREAD) >= usual.seconds
         })
     };
-    let pinned = inputs.pinned.iter_mut().map(|pinned| &mut pinned.pod);
-    let pods = pinned.chain(&mut inputs.pods).map(|pod| &mut pod.health);
+    let pods = inputs.pods.taking_part_mut().map(|pod| &mut pod.health);
     for health in pods.filter(|health| health.start.ready.is_some()) {
         let switched_at = health.switched_at;
         for end in &mut health.incidents {

@@ -3,7 +3,7 @@
 use super::Exposure;
 use crate::{
     decide::facts::{RolloutInputs, Times, words::name_list},
-    observed::{Pod, health::Role},
+    observed::{Part, Pod},
 };
 
 /// How a pod is broken.
@@ -47,7 +47,7 @@ impl<'a> Victims<'a> {
     }
 
     fn staying(self) -> impl Iterator<Item = &'a Pod> {
-        self.inputs.pods.iter().filter(|pod| !pod.terminating)
+        self.inputs.pods.staying_followers()
     }
 
     /// Whether a pod was created after the rollback.
@@ -86,7 +86,7 @@ impl<'a> Victims<'a> {
         // A pod that needs the content of its release might get a successor that cannot start on
         // the published files. So while the pod is ready, it does not count as broken, and is not
         // evicted.
-        let must_stay = pod.ready && pod.health.role == Role::Unsuited;
+        let must_stay = pod.ready && pod.part == Part::Unsuited;
         let (damage, since) = self.damage(pod).filter(|_| self.has(pod) && !must_stay)?;
         let health = &pod.health;
         let is_starting = !health.is_backing_off
@@ -132,7 +132,7 @@ impl<'a> Victims<'a> {
             let is_down = pod.health.is_pending || pod.health.lasting().is_some();
             awaits_successors && is_down && self.is_successor(pod)
         });
-        (self.down().chain(starting)).filter(|pod| pod.health.role == Role::Ordinary)
+        (self.down().chain(starting)).filter(|pod| pod.part == Part::Ordinary)
     }
 
     /// Why no healthy pod may try a candidate now.

@@ -3,60 +3,91 @@
 use jiff::Timestamp;
 use quorate_crds::{ContentStanding, RejectedContent, ReturnReason, Returned, RolledBack};
 
-use super::{RejectedChanges, ReturnRule, is_secret, latest_withheld, may_return, of_revision};
+use super::{
+    Occasion, RejectedChanges, ReturnRule, is_secret, latest_withheld, may_return, of_revision,
+    sources::withheld_secrets,
+};
+use crate::decide::facts::RolloutInputs;
 
 /// One return of a rejected change.
 #[derive(Clone, Copy, Debug)]
 pub struct Comeback<'a> {
     /// What brings the change back.
     pub reason: ReturnReason,
+    /// What its budget must know.
+    pub occasion: Occasion<'a>,
     /// The digest of a protected workload's present pod spec.
     pub code: Option<&'a String>,
     /// The current time.
     pub at: Timestamp,
 }
 
+impl<'a> Comeback<'a> {
+    /// A return now, for what pods and gates have shown since the rollback.
+    #[must_use]
+    pub fn after_evidence(reason: ReturnReason, inputs: &'a RolloutInputs) -> Self {
+        Self::on(Occasion::Evidence(inputs.times), reason, inputs)
+    }
+
+    /// A return now, on this occasion.
+    #[must_use]
+    pub fn on(occasion: Occasion<'a>, reason: ReturnReason, inputs: &'a RolloutInputs) -> Self {
+        Self {
+            reason,
+            occasion,
+            code: inputs.code(),
+            at: inputs.now,
+        }
+    }
+}
+
 impl RejectedChanges<'_> {
     /// Ends a rollback, so that its content is tried again. Changes nothing, and returns false, if
     /// the reason [may not](may_return) do that.
     pub fn bring_back(&mut self, rollback: &RolledBack, comeback: Comeback<'_>) -> bool {
+        let allows = |reason| may_return(self.state, rollback, reason, comeback.occasion);
         let reason = comeback.reason;
-        if !may_return(self.state, rollback, reason) {
+        if !allows(reason) {
             return false;
         }
-        let are_secrets_first =
-            reason == ReturnReason::OldContentFails && self.release_secrets_first();
-        self.state.health.returned = Some(Returned {
-            revision: rollback.revision,
-            reason: if are_secrets_first {
-                ReturnReason::SecretsFirst
-            } else {
-                reason
-            },
-            at: comeback.at,
-            after: self.state.highest,
-        });
-        if are_secrets_first {
+        if reason == ReturnReason::OldContentFails && allows(ReturnReason::SecretsFirst) {
+            self.release_secrets_first();
+            self.record_return(rollback, ReturnReason::SecretsFirst, comeback.at);
             return true;
         }
+        self.record_return(rollback, reason, comeback.at);
         self.forget_last();
         // The values of an offer stay rejected, so that no other change brings them to all pods.
         if reason != ReturnReason::Offer {
             self.forget_parts(|rejected| rejected.rollback.revision == rollback.revision);
         }
-        match reason {
-            // Each source keeps its own rollback, and together they are a new change.
-            ReturnReason::JointTrial => {}
-            // Both concern all sources, which are released when no rollback is left.
-            ReturnReason::OldContentFails | ReturnReason::NewPodSpec => {
-                self.count(rollback, comeback);
-            }
-            _ => {
-                self.count(rollback, comeback);
-                self.release_only(rollback.revision);
-            }
+        self.count(rollback, comeback);
+        // Both concern all sources, which are released when no rollback is left.
+        if !matches!(
+            reason,
+            ReturnReason::OldContentFails | ReturnReason::NewPodSpec
+        ) {
+            self.release_only(rollback.revision);
         }
         true
+    }
+
+    /// Ends the last rollback for the trial of sources that have just been released together, as
+    /// the content with this hash. Each source keeps its own rollback, and together they are a new
+    /// change.
+    pub fn begin_joint_trial(&mut self, last: &RolledBack, hash: &str, now: Timestamp) {
+        self.record_return(last, ReturnReason::JointTrial, now);
+        self.forget_last();
+        self.forget_content(hash);
+    }
+
+    fn record_return(&mut self, rollback: &RolledBack, reason: ReturnReason, at: Timestamp) {
+        self.state.health.returned = Some(Returned {
+            revision: rollback.revision,
+            reason,
+            at,
+            after: self.state.highest,
+        });
     }
 
     /// Marks the content as returned, and charges the try to its budget.
@@ -79,20 +110,16 @@ impl RejectedChanges<'_> {
     }
 
     /// When pods fail on the old content, a password may have been revoked. So the newest Secrets
-    /// are tried once without the ConfigMaps that were rejected. Returns whether that try begins.
+    /// are tried once without the ConfigMaps that were rejected.
     ///
     /// A ConfigMap that was rejected after those Secrets has failed together with the revoked
     /// password, so the ConfigMap gets another try.
-    fn release_secrets_first(&mut self) -> bool {
+    fn release_secrets_first(&mut self) {
         let health = &mut self.state.health;
+        let digests = withheld_secrets(&health.rejected_sources);
         let (mut secrets, mut maps): (Vec<_>, Vec<_>) = (health.rejected_sources.iter_mut())
             .filter(|rejected| !rejected.is_released)
             .partition(|rejected| is_secret(rejected));
-        let digests: Vec<_> = secrets.iter().map(|secret| secret.digest.clone()).collect();
-        let is_untried = !digests.is_empty() && maps.iter().any(|map| map.tried_without != digests);
-        if !is_untried {
-            return false;
-        }
         for secret in &mut secrets {
             secret.is_released = true;
         }
@@ -106,7 +133,6 @@ impl RejectedChanges<'_> {
                 rejected.standing = ContentStanding::Withdrawn;
             }
         }
-        true
     }
 }
 

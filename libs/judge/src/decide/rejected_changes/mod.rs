@@ -14,15 +14,19 @@
 //! The evidence for each reason is a function beside the rule that finds it.
 
 mod bring_back;
+mod budgets;
 mod carry_over;
 mod forget;
 mod reasons;
 mod reject;
+mod sources;
 
 use quorate_crds::{RejectedContent, RejectedSource, RolloutState};
 
 pub use bring_back::Comeback;
-pub use reasons::{Budget, LAST_EXCUSE, Objection, ReturnRule, Way, may_return};
+pub use budgets::{Budget, LAST_EXCUSE, Occasion, Unit};
+pub use reasons::{Objection, ReturnRule, Way, may_return};
+pub use sources::current_sources;
 
 /// The most rejected contents that the published Secret remembers.
 const MAX_CONTENTS: usize = 8;

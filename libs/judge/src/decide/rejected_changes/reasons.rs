@@ -1,28 +1,10 @@
 //! The table of the reasons for a return. A new reason needs a row here to compile, and a row in
 //! docs/config/health.md to pass the tests.
 
-use quorate_crds::{RejectedContent, ReturnReason, RollbackCause, RolledBack, RolloutState};
+use quorate_crds::{ReturnReason, RollbackCause, RolledBack, RolloutState};
 
+use super::{Budget, Occasion, Unit};
 use crate::decide::facts::Traits;
-
-/// Content stays for good once it has returned this often because the old content fails too.
-pub const LAST_EXCUSE: u8 = 5;
-
-/// How often a reason may bring the same change back.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Budget {
-    /// Only if the change has not returned before.
-    Once,
-    /// Until the change has been retried this often.
-    Retries(u8),
-    /// Until it has returned [`LAST_EXCUSE`] times for this reason. It is then no longer rolled
-    /// back for the health of its pods.
-    Excuses,
-    /// With growing pauses, for an hour.
-    Hour,
-    /// Once for each of these. The evidence for the reason tells a new one from the last.
-    OnceFor(&'static str),
-}
 
 /// How pods get a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,12 +50,12 @@ impl ReturnRule {
         use Budget::{Excuses, Hour, Once, OnceFor, Retries};
         use Objection::{Abort, Failure, Refusal};
         use ReturnReason as Reason;
+        use Unit::{Pair, Password, PodSpec, Release, Replacement, Value};
         const ALL: &[Way] = &[Way::Sidecar, Way::Restart, Way::Protection];
         const SIDECAR: &[Way] = &[Way::Sidecar];
         const CONFIG: &[Way] = &[Way::Sidecar, Way::Restart];
         const FIXED: &[Way] = &[Way::Restart, Way::Protection];
         const PROTECTION: &[Way] = &[Way::Protection];
-        const POD_SPEC: Budget = OnceFor("pod spec");
         #[rustfmt::skip]
         let (budget, serves, overrides, is_fresh_start, because) = match reason {
             Reason::OutageOver                 => (Once,                   ALL,        Refusal, false, "the pods without it had failed too, and all pods are healthy again"),
@@ -82,17 +64,17 @@ impl ReturnRule {
             Reason::RecoveredWithIt            => (Once,                   ALL,        Failure, false, "a failed pod has recovered while it still had the change"),
             Reason::StartMayHaveFailedByChance => (Retries(2),             FIXED,      Failure, false, "its pods had failed only to start, which can happen by chance"),
             Reason::OldContentFails            => (Excuses,                ALL,        Refusal, false, "the pods fail without it too"),
-            Reason::SecretsFirst               => (OnceFor("value"),       PROTECTION, Refusal, false, "the pods fail without it too, so its Secrets are tried by themselves"),
+            Reason::SecretsFirst               => (OnceFor(Value),         PROTECTION, Refusal, false, "the pods fail without it too, so its Secrets are tried by themselves"),
             Reason::ServerHasSecret            => (Retries(3),             PROTECTION, Failure, false, "another workload has got the same Secret since, and may be its server"),
-            Reason::JointTrial                 => (OnceFor("pair"),        PROTECTION, Failure, false, "two sources have failed one after the other, and may only work together"),
+            Reason::JointTrial                 => (OnceFor(Pair),          PROTECTION, Failure, false, "two sources have failed one after the other, and may only work together"),
             Reason::Offer                      => (Hour,                   SIDECAR,    Refusal, false, "the value of an independent source may have become valid"),
             Reason::RotationOver               => (Retries(1),             CONFIG,     Refusal, false, "it had failed while a password was being rotated, and that is over"),
-            Reason::NewPodSpec                 => (POD_SPEC,               PROTECTION, Abort,   true,  "the workload has a new pod spec, which may need it"),
-            Reason::OnlyOldPodsRejected        => (POD_SPEC,               SIDECAR,    Refusal, true,  "only the pods that a release replaces had rejected it"),
-            Reason::NewPodsCannotStart         => (POD_SPEC,               SIDECAR,    Refusal, true,  "the new pods of a release cannot start without it"),
-            Reason::NewPodsRecovered           => (OnceFor("release"),     SIDECAR,    Refusal, false, "the new pods of its release have recovered with it"),
-            Reason::PasswordNeedsIt            => (OnceFor("password"),    SIDECAR,    Refusal, false, "a new password can reach the pods of its release only together with it"),
-            Reason::PodsReplaced               => (OnceFor("replacement"), CONFIG,     Refusal, true,  "the pods whose checks had refused it have been replaced"),
+            Reason::NewPodSpec                 => (OnceFor(PodSpec),       PROTECTION, Abort,   true,  "the workload has a new pod spec, which may need it"),
+            Reason::OnlyOldPodsRejected        => (OnceFor(PodSpec),       SIDECAR,    Refusal, true,  "only the pods that a release replaces had rejected it"),
+            Reason::NewPodsCannotStart         => (OnceFor(PodSpec),       SIDECAR,    Refusal, true,  "the new pods of a release cannot start without it"),
+            Reason::NewPodsRecovered           => (OnceFor(Release),       SIDECAR,    Refusal, false, "the new pods of its release have recovered with it"),
+            Reason::PasswordNeedsIt            => (OnceFor(Password),      SIDECAR,    Refusal, false, "a new password can reach the pods of its release only together with it"),
+            Reason::PodsReplaced               => (OnceFor(Replacement),   CONFIG,     Refusal, true,  "the pods whose checks had refused it have been replaced"),
             Reason::Unknown                    => (Retries(0),             ALL,        Failure, false, "another version of the operator has seen a reason for it"),
         };
         Self {
@@ -115,22 +97,16 @@ impl Objection {
     }
 }
 
-impl Budget {
-    const fn is_spent(self, rejected: &RejectedContent) -> bool {
-        match self {
-            Self::Once => rejected.retries > 0 || rejected.excuses > 0,
-            Self::Retries(most) => rejected.retries >= most,
-            Self::Excuses | Self::Hour | Self::OnceFor(_) => false,
-        }
-    }
-}
-
 /// Whether this reason may bring the content of a rollback back. Every return passes this check,
-/// which alone keeps a person's abort in force.
+/// which alone enforces the budgets, and keeps a person's abort in force.
 #[must_use]
-pub fn may_return(state: &RolloutState, rollback: &RolledBack, reason: ReturnReason) -> bool {
+pub fn may_return(
+    state: &RolloutState,
+    rollback: &RolledBack,
+    reason: ReturnReason,
+    occasion: Occasion<'_>,
+) -> bool {
     let rule = ReturnRule::of(reason);
-    let record = state.rejected(&rollback.hash);
-    let is_spent = record.is_some_and(|record| rule.budget.is_spent(record));
-    !is_spent && Objection::of(state.rollback_cause(rollback)) <= rule.overrides
+    Objection::of(state.rollback_cause(rollback)) <= rule.overrides
+        && !rule.budget.is_spent(state, rollback, occasion)
 }

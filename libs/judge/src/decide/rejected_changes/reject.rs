@@ -2,10 +2,10 @@
 
 use jiff::Timestamp;
 use quorate_crds::{
-    Doubt, RejectedContent, RejectedParts, RejectedSource, ReturnReason, RolledBack,
+    Doubt, RejectedContent, RejectedParts, RejectedSource, ReturnReason, RollbackCause, RolledBack,
 };
 
-use super::{RejectedChanges, may_return, of_revision};
+use super::{Occasion, RejectedChanges, budgets::last_offer_at, may_return, of_revision};
 use crate::decide::facts::Times;
 
 impl RejectedChanges<'_> {
@@ -37,7 +37,8 @@ impl RejectedChanges<'_> {
     /// doubt leads to could bring the change back.
     pub fn doubt(&mut self, revision: i64, doubt: Doubt, reason: ReturnReason) {
         let record = of_revision(self.state, revision);
-        if record.is_some_and(|record| may_return(self.state, &record.rollback, reason)) {
+        let occasion = Occasion::Evidence(Times::default());
+        if record.is_some_and(|record| may_return(self.state, &record.rollback, reason, occasion)) {
             for rejected in self.contents_of(revision) {
                 rejected.doubt = Some(doubt);
             }
@@ -47,20 +48,20 @@ impl RejectedChanges<'_> {
     /// Plans the next offer after the rollback of content that differs only in independent values.
     /// The pauses double, and the last offer comes an hour after the first rollback.
     pub fn plan_offer(&mut self, rollback: &RolledBack, times: Times) {
-        let may_offer = may_return(self.state, rollback, ReturnReason::Offer);
+        let occasion = Occasion::Evidence(times);
+        let may_offer = may_return(self.state, rollback, ReturnReason::Offer, occasion);
+        let is_aborted = self.state.rollback_cause(rollback) == RollbackCause::Aborted;
         let mut all = self.state.health.rejected.iter_mut();
         let Some(rejected) = all.find(|rejected| rejected.rollback.hash == rollback.hash) else {
             return;
         };
-        if !may_offer {
+        if is_aborted {
             rejected.offered_since = None;
-            return;
         }
-        let first = rejected.offered_since.get_or_insert(rollback.at);
-        let end = first.as_second() + times.memory();
-        let next = rollback.at.as_second() + times.offer_pause(rejected.retries);
-        if rollback.at.as_second() < end {
-            rejected.retry_at = Timestamp::from_second(next.min(end)).ok();
+        if may_offer {
+            let first = *rejected.offered_since.get_or_insert(rollback.at);
+            let next = rollback.at.as_second() + times.offer_pause(rejected.retries);
+            rejected.retry_at = Timestamp::from_second(next.min(last_offer_at(first, times))).ok();
         }
     }
 

@@ -2,14 +2,15 @@ use std::{fs, path::Path};
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ContentStanding, ReturnReason,
+    ContentStanding, Proof, ReleaseContent, ReturnReason,
     ReturnReason::*,
     RollbackCause::{self, Aborted, Crashed, VotedDown},
-    RolledBack,
+    RolledBack, StartUp,
 };
 use serde_json::{from_value, json};
 
 use super::*;
+use crate::decide::facts::Times;
 
 const REASONS: [ReturnReason; 17] = [
     OutageOver,
@@ -55,20 +56,96 @@ fn returned(cause: RollbackCause, retries: u8, reason: ReturnReason) -> Option<R
     let mut state = before.clone();
     let comeback = Comeback {
         reason,
+        occasion: Occasion::Evidence(Times::default()),
         code: None,
         at: Timestamp::UNIX_EPOCH,
+    };
+    let comeback = match ReturnRule::of(reason).budget {
+        Budget::OnceFor(Unit::PodSpec) => Comeback {
+            occasion: Occasion::Release(None),
+            ..comeback
+        },
+        Budget::OnceFor(Unit::Replacement) => Comeback {
+            occasion: Occasion::NewTemplate(rollback.at),
+            ..comeback
+        },
+        _ => comeback,
     };
     let has_returned = RejectedChanges::of(&mut state).bring_back(&rollback, comeback);
     assert_eq!(has_returned, state != before, "{reason:?}");
     has_returned.then_some(state)
 }
 
+/// Whether a reason may bring back a change that was rolled back for this cause. With `is_spent`,
+/// the records and the occasion say that the change has had all tries for that reason.
+fn may(reason: ReturnReason, cause: RollbackCause, is_spent: bool) -> bool {
+    let (mut state, mut rollback) = rejected(cause, 0);
+    let source = |name: &str, revision: i64| -> RejectedSource {
+        from_value(
+            json!({"source": name, "digest": name, "revision": revision, "since": rollback.at}),
+        )
+        .unwrap()
+    };
+    let mut sources = [source("configmap/a", 1), source("secret/b", 2)];
+    let content = json!({"hash": "bad", "stage": "Trying", "after": 2});
+    let mut content: ReleaseContent = from_value(content).unwrap();
+    let template_at = rollback.at;
+    if is_spent {
+        let record = &mut state.health.rejected[0];
+        match ReturnRule::of(reason).budget {
+            Budget::Once => record.retries = 1,
+            Budget::Retries(most) => record.retries = most,
+            Budget::Excuses => record.excuses = LAST_EXCUSE,
+            Budget::Hour => {
+                record.offered_since = Some(rollback.at);
+                rollback.at = Timestamp::from_second(3600).unwrap();
+            }
+            Budget::OnceFor(Unit::Value) => sources[0].tried_without = vec!["secret/b".into()],
+            Budget::OnceFor(Unit::Pair) => sources[0].tried_with = Some("secret/b".into()),
+            Budget::OnceFor(Unit::PodSpec) => {
+                content.after = 1;
+                let start = StartUp::default();
+                state.proven.push(Proof {
+                    hash: "good".into(),
+                    code: "code".into(),
+                    start,
+                    at: rollback.at,
+                });
+            }
+            Budget::OnceFor(Unit::Release | Unit::Password) => content.is_retried = true,
+            Budget::OnceFor(Unit::Replacement) => rollback.at = Timestamp::from_second(1).unwrap(),
+        }
+    }
+    state.health.rejected_sources = sources.to_vec();
+    let occasion = match reason {
+        JointTrial => Occasion::Sources(&sources),
+        NewPodSpec => Occasion::PodSpec("code"),
+        OnlyOldPodsRejected | NewPodsCannotStart | NewPodsRecovered => {
+            Occasion::Release(Some(&content))
+        }
+        PasswordNeedsIt => Occasion::Password {
+            content: &content,
+            was_tried: true,
+        },
+        PodsReplaced => Occasion::NewTemplate(template_at),
+        _ => Occasion::Evidence(Times::default()),
+    };
+    may_return(&state, &rollback, reason, occasion)
+}
+
+#[test]
+fn the_table_enforces_the_budget_of_every_reason() {
+    for reason in REASONS {
+        assert!(may(reason, Crashed, false), "{reason:?}");
+        assert!(!may(reason, Crashed, true), "{reason:?}");
+    }
+}
+
 #[test]
 fn only_a_new_pod_spec_of_a_protected_workload_overrides_an_abort() {
     for reason in REASONS {
-        assert!(returned(Crashed, 0, reason).is_some(), "{reason:?}");
         assert_eq!(
-            returned(Aborted, 0, reason).is_some(),
+            may(reason, Aborted, false),
             reason == NewPodSpec,
             "{reason:?}"
         );
@@ -131,7 +208,10 @@ fn the_manual_has_the_table_of_returns() {
             Budget::Retries(most) => format!("Up to {most} times"),
             Budget::Excuses => format!("Up to {LAST_EXCUSE} times"),
             Budget::Hour => "For an hour".to_owned(),
-            Budget::OnceFor(each) => format!("Once for each {each}"),
+            Budget::OnceFor(Unit::PodSpec) => "Once for each pod spec".to_owned(),
+            Budget::OnceFor(each) => {
+                format!("Once for each {}", format!("{each:?}").to_lowercase())
+            }
         };
         let ways = rule.serves.iter().map(|way| format!("{way:?}"));
         let ways = ways.collect::<Vec<_>>().join(", ");

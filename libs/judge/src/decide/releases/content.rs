@@ -17,7 +17,7 @@ use crate::{
     decide::{
         facts::{Desired, RolloutInputs, Times, rollout_of},
         pods::Exposure,
-        rejected_changes::{RejectedChanges, of_revision},
+        rejected_changes::{Occasion, RejectedChanges, of_revision},
     },
     observed::{ObservedCandidate, ReplicaReport},
 };
@@ -216,14 +216,10 @@ impl<'a> Step<'a> {
         state: &mut RolloutState,
     ) {
         let (spec, before) = (self.context.spec, &self.head.rollout_state);
+        let own = (release.content.as_ref())
+            .filter(|content| content.hash == desired.hash || content.hash == rollback.hash);
         let came_with_it = match &release.content {
-            Some(content) if content.hash == desired.hash || content.hash == rollback.hash => {
-                // The content was rejected before, and has been written again for this release.
-                if content.stage != ReleaseStage::Trying || rollback.revision > content.after {
-                    return;
-                }
-                true
-            }
+            _ if own.is_some() => true,
             Some(content) if content.stage != ReleaseStage::Over => return,
             _ => Self::came_with(
                 release,
@@ -241,7 +237,8 @@ impl<'a> Step<'a> {
         } else {
             return;
         };
-        if !desired.is_rotation && !spec.suspend && self.bring_back(state, rollback, reason) {
+        let may_try = !desired.is_rotation && !spec.suspend;
+        if may_try && self.bring_back(state, rollback, reason, Occasion::Release(own)) {
             release.content = Some(ReleaseContent {
                 harms_predecessors: true,
                 ..trial(&desired.hash, before.highest.max(self.head.revision))
@@ -283,7 +280,8 @@ impl<'a> Step<'a> {
         } else {
             return;
         };
-        if !self.bring_back(state, rollback, reason) {
+        let own = (release.content.as_ref()).filter(|content| content.hash == rollback.hash);
+        if !self.bring_back(state, rollback, reason, Occasion::Release(own)) {
             return;
         }
         // Whatever the new pods have rejected, they lacked the edit.

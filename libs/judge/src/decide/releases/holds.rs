@@ -137,7 +137,7 @@ impl Publication<'_> {
             // A predecessor on a lost node will be replaced as soon as it is back. Until then, it
             // needs the files that were written for it.
             _ => (release.predecessors.iter_mut())
-                .filter(|spec| self.inputs.templates().any(|pod| spec.has(&pod.hash)))
+                .filter(|spec| self.inputs.pods.templates().any(|pod| spec.has(&pod.hash)))
                 .for_each(PodSpecFiles::follow_published),
         }
         let is_published = |hold: &mut Hold| {
@@ -222,7 +222,7 @@ impl Step<'_> {
     /// Whether the workload has lately created a pod of its newest pod spec.
     fn is_progressing(self, release: &Release) -> bool {
         let inputs = self.context.inputs;
-        inputs.templates().any(|pod| {
+        inputs.pods.templates().any(|pod| {
             pod.workload == self.workload
                 && release.current.has(&pod.hash)
                 && inputs.now.as_second() - pod.created_at < Times::RELEASE_LEAD
@@ -274,7 +274,7 @@ pub(super) fn list_pods(state: &mut RolloutState, head: &Head, inputs: &RolloutI
     });
     all.pods
         .retain(|_, own| !own.is_hold || held.contains(&own.revision));
-    for pod in inputs.pods.iter().chain(&inputs.away) {
+    for pod in inputs.pods.enrolled() {
         let id = pod_id(&pod.uid);
         let hold = pod.health.template.as_ref().and_then(|template| {
             let release = health.releases.get(&template.workload)?;

@@ -35,7 +35,7 @@ impl<'a> Jobs<'a> {
             self.follow_change(job);
             self.note_run(job, uid);
         }
-        for pod in &self.context.inputs.jobs {
+        for pod in self.context.inputs.pods.jobs() {
             if !health.jobs.contains_key(&pod.job)
                 && let Some(mut job) = self.new_record(pod, health)
             {
@@ -51,7 +51,7 @@ impl<'a> Jobs<'a> {
     }
 
     fn pods_of(self, uid: &str) -> impl Iterator<Item = &'a JobPod> {
-        let all = self.context.inputs.jobs.iter();
+        let all = self.context.inputs.pods.jobs();
         all.filter(move |pod| pod.job == uid)
     }
 
@@ -118,7 +118,7 @@ impl<'a> Jobs<'a> {
 
     /// Whether the pod has an image that neither an earlier Job nor a pod at rest has had.
     fn has_new_image(self, pod: &JobPod, health: &HealthState) -> bool {
-        let settled = self.context.inputs.templates().filter(|template| {
+        let settled = self.context.inputs.pods.templates().filter(|template| {
             let release = health.releases.get(&template.workload);
             !release.is_some_and(|of| of.since.is_some() && of.current.has(&template.hash))
         });
@@ -186,7 +186,7 @@ impl<'a> Jobs<'a> {
     /// Remembers the images of the Jobs that start on the published files while no change is
     /// pending. Such a Job also repeats the work of one that has missed the last change.
     fn note_ordinary_starts(self, health: &mut HealthState) {
-        let pods = self.context.inputs.jobs.iter();
+        let pods = self.context.inputs.pods.jobs();
         for pod in pods.filter(|pod| pod.state == JobState::Starting) {
             let missed = health.jobs.iter_mut().filter(|(uid, job)| {
                 **uid != pod.job && job.spec == pod.spec && job.run == JobRun::OnOlderFiles
@@ -202,7 +202,7 @@ impl<'a> Jobs<'a> {
             }
         }
         // If the images of starting Jobs were dropped, the next run would add them again.
-        let starting = self.context.inputs.jobs.iter().flat_map(|pod| &pod.images);
+        let starting = self.context.inputs.pods.jobs().flat_map(|pod| &pod.images);
         let starting: Vec<_> = starting.collect();
         let mut count = 0;
         health.job_images.retain(|image| {

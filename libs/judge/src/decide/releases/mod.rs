@@ -44,7 +44,7 @@ use self::{change::Change, jobs::Jobs};
 use super::{
     facts::{Action, DecisionInput, RolloutInputs, Times},
     pods::Exposure,
-    rejected_changes::{Comeback, RejectedChanges},
+    rejected_changes::{Comeback, Occasion, RejectedChanges, may_return},
 };
 use crate::observed::{Pod, ReplicaReport};
 
@@ -58,8 +58,8 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     let outdated = unknown_specs::outdated_rollback(context, head);
     let has_nothing_to_record = head.rollout_state.health.releases.is_empty()
         && head.rollout_state.health.jobs.is_empty()
-        && inputs.templates().next().is_none()
-        && inputs.jobs.is_empty()
+        && inputs.pods.templates().next().is_none()
+        && inputs.pods.jobs().next().is_none()
         && outdated.is_none();
     if context.spec.workload.is_some() || has_nothing_to_record {
         return None;
@@ -102,13 +102,9 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
         change,
     };
     jobs.update(&mut state.health);
-    if let Some(rollback) = outdated.filter(|rollback| state.rolled_back.as_ref() == Some(rollback))
+    if let Some((rollback, comeback)) = outdated
+        && state.rolled_back.as_ref() == Some(rollback)
     {
-        let comeback = Comeback {
-            reason: ReturnReason::PodsReplaced,
-            code: None,
-            at: inputs.now,
-        };
         RejectedChanges::of(&mut state).bring_back(rollback, comeback);
     }
     holds::list_pods(&mut state, head, inputs);
@@ -151,15 +147,14 @@ impl<'a> Step<'a> {
         state: &mut RolloutState,
         rollback: &RolledBack,
         reason: ReturnReason,
+        occasion: Occasion<'_>,
     ) -> bool {
         let before = &self.head.rollout_state;
-        let has_returned = state.rejected(&rollback.hash) != before.rejected(&rollback.hash);
-        let comeback = Comeback {
-            reason,
-            code: None,
-            at: self.context.inputs.now,
-        };
-        has_returned || RejectedChanges::of(state).bring_back(rollback, comeback)
+        if state.rejected(&rollback.hash) != before.rejected(&rollback.hash) {
+            return may_return(before, rollback, reason, occasion);
+        }
+        let comeback = Comeback::on(occasion, reason, self.context.inputs);
+        RejectedChanges::of(state).bring_back(rollback, comeback)
     }
 
     /// A person has chosen the content of all pods.
@@ -214,7 +209,7 @@ pub fn is_any_stalled(head: &Head, inputs: &RolloutInputs) -> bool {
                 && content.hash != head.hash
         });
         let is_late = |since: Timestamp| inputs.seconds_since(since) >= Times::REPORT_TIMEOUT;
-        let serving = inputs.pods.iter().filter(|pod| works(pod));
+        let serving = inputs.pods.followers().filter(|pod| works(pod));
         let mut serving = serving
             .filter_map(|pod| template_in(workload, pod))
             .peekable();
@@ -250,7 +245,7 @@ pub fn may_get_new_judges(head: &Head, inputs: &RolloutInputs) -> bool {
         return false;
     }
     let is_recent = inputs.seconds_since(rollback.at).cast_signed() < Times::RELEASE_LEAD;
-    let has_no_pods = inputs.templates().next().is_none();
+    let has_no_pods = inputs.pods.templates().next().is_none();
     inputs.may_precede_release(rollback.at) || (has_no_pods && is_recent)
 }
 

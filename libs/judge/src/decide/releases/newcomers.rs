@@ -10,7 +10,7 @@ use quorate_crds::{Release, pod_id};
 use super::{Step, change::Change, content::fails_to_start};
 use crate::{
     decide::{facts::Times, pods::Exposure},
-    observed::{ReplicaReport, health::Role},
+    observed::{Part, ReplicaReport},
 };
 
 impl Step<'_> {
@@ -25,16 +25,16 @@ impl Step<'_> {
         let pods = self.new_pods(release);
         let is_down = |id: &String| {
             let mut working = pods.iter().filter(|(exposure, _)| exposure.works());
-            inputs.templates().any(|pod| pod_id(&pod.pod) == *id)
+            inputs.pods.templates().any(|pod| pod_id(&pod.pod) == *id)
                 && !working.any(|(exposure, _)| pod_id(&exposure.pod.uid) == *id)
         };
         // If no other pod can judge the change, the step chooses among the pods that are down.
-        let has_judges = (inputs.following()).any(|(pod, _)| pod.ready && pod.health.role.tries());
+        let has_judges = (inputs.following()).any(|(pod, _)| pod.ready && pod.rights().tries);
         let earliest = change.proposed_at().as_second() - Times::RELEASE_LEAD;
         let needs_change = |(exposure, report): &&(Exposure<'_>, &ReplicaReport)| {
             let (pod, health) = (exposure.pod, &exposure.pod.health);
             let has_worked = Exposure { pod, since: 0 }.has_worked() || exposure.works();
-            health.role == Role::Ordinary
+            pod.part == Part::Ordinary
                 && health.created_at >= earliest
                 && !active.selects(&pod.uid, report.created_at)
                 && !has_worked
@@ -49,7 +49,7 @@ impl Step<'_> {
         // what it has read, so it must not have to fail first.
         let new_member = || {
             let is_ordinary = !release.tries(change.hash) && !inputs.has_lost_pods;
-            let member = inputs.starting.iter().find(|pod| {
+            let member = inputs.pods.starting().find(|pod| {
                 pod.workload == self.workload
                     && pod.kind == Some("statefulset")
                     && pod.created_at >= change.written_at(false) - Times::RELEASE_LAG

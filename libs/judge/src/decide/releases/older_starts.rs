@@ -38,7 +38,7 @@ impl Step<'_> {
             pods: BTreeMap::new(),
         });
         let inputs = self.context.inputs;
-        let staying = inputs.templates().chain(inputs.templates_away());
+        let staying = inputs.pods.templates().chain(inputs.pods.templates_away());
         let staying: Vec<_> = staying.map(|template| pod_id(&template.pod)).collect();
         starts.pods.retain(|id, started_at| {
             let has_restarted = runs.get(id).is_some_and(|(run, _)| run > started_at);

@@ -26,7 +26,7 @@ const MAX_PREDECESSORS: usize = 3;
 /// Earlier operators left the probes out, and their digest is the start of the present one.
 pub(super) fn with_present_digests(head: &Head, inputs: &RolloutInputs) -> Option<Head> {
     let releases = &head.rollout_state.health.releases;
-    let outdated = inputs.templates().filter_map(|pod| {
+    let outdated = inputs.pods.templates().filter_map(|pod| {
         let earlier = &releases.get(&pod.workload)?.spec_of(&pod.hash)?.digest;
         (pod.spec != *earlier && pod.spec.starts_with(earlier)).then_some((earlier, pod))
     });
@@ -52,7 +52,7 @@ pub(super) fn update(
     (head, change): (&Head, &Change<'_>),
 ) {
     let mut workloads = BTreeMap::<&str, Vec<_>>::new();
-    for template in context.inputs.templates() {
+    for template in context.inputs.pods.templates() {
         workloads
             .entry(&template.workload)
             .or_default()
@@ -120,7 +120,7 @@ impl Workload<'_> {
 
     /// Whether pods of a pod spec are on lost nodes, and may come back.
     fn has_pods_away(&self, spec: &PodSpecFiles) -> bool {
-        let mut away = self.context.inputs.templates_away();
+        let mut away = self.context.inputs.pods.templates_away();
         away.any(|pod| pod.workload == self.name && spec.has(&pod.hash))
     }
 
@@ -179,7 +179,7 @@ impl Workload<'_> {
     /// Adds the template of a restart to its pod spec, in place of those that have no pod left.
     fn list(&self, spec: &mut PodSpecFiles, pod: &PodTemplate) {
         let inputs = self.context.inputs;
-        let listed = inputs.pods.iter().chain(&inputs.away);
+        let listed = inputs.pods.enrolled();
         let listed: Vec<_> = listed
             .filter_map(|pod| template_in(self.name, pod))
             .collect();
@@ -205,13 +205,13 @@ impl Workload<'_> {
         let is_settled =
             |since: Timestamp| inputs.seconds_since(since).cast_signed() >= Times::GRACE;
         let is_starting = |spec: &PodSpecFiles| {
-            let mut starting = inputs.starting.iter();
+            let mut starting = inputs.pods.starting();
             starting.any(|pod| pod.workload == self.name && spec.has(&pod.hash))
         };
         // A StatefulSet makes the successor of a pod only when that pod is gone.
         let mut all = inputs
             .pods
-            .iter()
+            .followers()
             .filter_map(|pod| template_in(self.name, pod));
         let may_get_a_pod = inputs.has_lost_pods || all.any(|hash| release.current.has(hash));
         let has_lost_all = !self.has_pods(&release.current)
@@ -254,7 +254,7 @@ impl Workload<'_> {
     fn end_if_complete(&self, release: &mut Release) {
         let DecisionInput { spec, inputs, .. } = self.context;
         let is_new = |hash: &str| release.current.has(hash);
-        let listed = inputs.pods.iter().filter(|pod| !pod.terminating);
+        let listed = inputs.pods.staying_followers();
         let working =
             listed.filter(|pod| template_in(self.name, pod).is_some_and(is_new) && works(pod));
         let new: Vec<_> = self.pods_of(&release.current).collect();
@@ -273,7 +273,7 @@ impl Workload<'_> {
         let exists = |spec: &PodSpecFiles| {
             let mut all = inputs
                 .pods
-                .iter()
+                .followers()
                 .filter_map(|pod| template_in(self.name, pod));
             self.has_pods(spec) || all.any(|hash| spec.has(hash))
         };

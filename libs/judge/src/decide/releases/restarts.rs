@@ -22,7 +22,7 @@ use crate::{
 impl<'a> Step<'a> {
     /// The templates of the workload's staying pods, one for each pod.
     fn templates(self) -> Vec<&'a PodTemplate> {
-        let all = self.context.inputs.templates();
+        let all = self.context.inputs.pods.templates();
         let own = all.filter(|template| template.workload == self.workload);
         let by_pod: BTreeMap<_, _> = own.map(|template| (&template.pod, template)).collect();
         by_pod.into_values().collect()
@@ -31,7 +31,7 @@ impl<'a> Step<'a> {
     /// The hashes of the templates that have any pod, also one that is being deleted.
     fn templates_in_use(self) -> impl Iterator<Item = &'a str> {
         let inputs = self.context.inputs;
-        let listed = inputs.pods.iter().chain(&inputs.away);
+        let listed = inputs.pods.enrolled();
         let listed = listed.filter_map(move |pod| template_in(self.workload, pod));
         listed.chain(self.templates().into_iter().map(|of| of.hash.as_str()))
     }
@@ -160,7 +160,7 @@ impl<'a> Step<'a> {
     /// Chooses a pod that has no files yet, unless the first pod exists and can start.
     fn choose_first_pod(self, trial: &mut RestartTrial, template: &str) {
         let inputs = self.context.inputs;
-        let starting = inputs.starting.iter();
+        let starting = inputs.pods.starting();
         let best = starting
             .filter(|pod| pod.workload == self.workload && pod.hash == template)
             .filter(|pod| !self.has_files(&pod_id(&pod.pod)))
@@ -168,12 +168,12 @@ impl<'a> Step<'a> {
         if let Some(first) = &trial.first_pod {
             let is_it = |uid: &str| pod_id(uid) == first.id;
             let age = inputs.seconds_since(first.chosen_at).cast_signed();
-            let must_go = if let Some(pod) = inputs.templates().find(|pod| is_it(&pod.pod)) {
+            let must_go = if let Some(pod) = inputs.pods.templates().find(|pod| is_it(&pod.pod)) {
                 let is_overtaken = best.is_some_and(|best| best.start.has_node);
                 !pod.start.has_node && is_overtaken && age >= Times::CONFIRMATION
             } else {
                 // Without a selector, a pod is in no list between its start and its first report.
-                let is_ending = inputs.pods.iter().any(|pod| is_it(&pod.uid));
+                let is_ending = inputs.pods.followers().any(|pod| is_it(&pod.uid));
                 is_ending || age >= Times::SHORTEST_START
             };
             if must_go {
@@ -217,7 +217,7 @@ impl<'a> Step<'a> {
     /// Whether old pods serve while the new pods wait, and nothing urgent waits with them.
     fn can_afford_wait(self, trial: &RestartTrial, template: &str) -> bool {
         let inputs = self.context.inputs;
-        let mut staying = inputs.pods.iter().filter(|pod| !pod.terminating);
+        let mut staying = inputs.pods.staying_followers();
         let has_old_pod = staying.any(|pod| {
             let is_old = template_in(self.workload, pod).is_some_and(|hash| hash != template);
             is_old && pod.ready

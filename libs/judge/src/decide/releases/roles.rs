@@ -1,43 +1,36 @@
-//! Gives each pod its part in the trial of a change.
+//! Says which part a release or a restart gives a pod with a sidecar.
 
 use quorate_crds::{
-    Deploy, FurtherPods, Release, ReleaseStage, RestartTrial, Rollout, StartUp, Strategy,
-    head::Head, pod_id,
+    Deploy, FurtherPods, Release, ReleaseStage, RestartTrial, Rollout, StartUp, head::Head, pod_id,
 };
 
 use crate::{
     decide::{
-        facts::{RolloutInputs, Traits},
+        facts::{RolloutInputs, Runs, Traits},
         pods::Exposure,
     },
-    observed::{
-        Pod, ReplicaReport,
-        health::{Lifetime, PodTemplate, Role},
-    },
+    observed::{Part, Pod, ReplicaReport, health::PodTemplate},
 };
 
-/// Sets the role of each pod, and what is expected of the start of a new one.
-pub fn assign(inputs: &mut RolloutInputs, rollout: &Rollout, head: &Head) {
-    set_waiting_pods_aside(inputs, head);
+/// Adds what the releases say of the followers, whose parts are assigned: what is expected of the
+/// start of a new pod, and which pods need a restart.
+pub fn describe(inputs: &mut RolloutInputs, rollout: &Rollout, head: &Head) {
     let health = &head.rollout_state.health;
     // A new version may start more slowly than its predecessor, so it gets the whole deadline.
     let usual = StartUp {
         seconds: i64::MAX,
         crashes: (health.starts.iter().map(|known| known.start.crashes).max()).unwrap_or_default(),
     };
-    // A Job uses other parts of the files than a service, so it cannot speak for serving pods.
-    let are_jobs_aside = rollout.strategy == Strategy::Canary && inputs.has_serving_pods();
-    for pod in &mut inputs.pods {
-        let report = inputs.replicas.get(&pod.uid);
-        pod.health.role = if are_jobs_aside && pod.health.lifetime != Lifetime::Service {
-            Role::Aside
-        } else {
-            role(pod, report, head).unwrap_or_default()
-        };
-        if pod.health.role == Role::New {
-            pod.health.usual = Some(usual);
+    for row in &mut inputs.pods.rows {
+        let pod = &mut row.pod;
+        match pod.part {
+            Part::New => pod.health.usual = Some(usual),
+            Part::Waiting => row.access = None,
+            _ => {}
         }
-        pod.health.has_rejected_start = has_rejected_start(pod, head);
+        if matches!(row.runs, Runs::Files) {
+            pod.health.has_rejected_start = has_rejected_start(pod, head);
+        }
     }
     excuse_pods_that_restart(inputs, rollout, head);
 }
@@ -53,17 +46,19 @@ fn restart_of<'a>(template: &PodTemplate, head: &'a Head) -> Option<&'a RestartT
     (deploy.restart.as_ref()).filter(|_| deploy.template == template.hash)
 }
 
-fn role(pod: &Pod, report: Option<&ReplicaReport>, head: &Head) -> Option<Role> {
+/// The part of a pod in the release of its workload, if it has one.
+#[must_use]
+pub fn in_release(pod: &Pod, report: Option<&ReplicaReport>, head: &Head) -> Option<Part> {
     let (template, state) = (pod.health.template.as_ref()?, &head.rollout_state);
     let (release, id) = (release_of(template, head)?, pod_id(&pod.uid));
     if release.awaited_since.is_some() && state.rollout.is_none() {
-        return Some(Role::Replaced);
+        return Some(Part::Replaced);
     }
     if release.newcomer.as_ref() == Some(&id) {
-        return Some(Role::Aside);
+        return Some(Part::Aside);
     }
     if tries_with_restart(pod, report, head) {
-        return Some(Role::New);
+        return Some(Part::New);
     }
     let (content, is_current) = (
         release.content.as_ref()?,
@@ -71,13 +66,13 @@ fn role(pod: &Pod, report: Option<&ReplicaReport>, head: &Head) -> Option<Role> 
     );
     if content.follows_abort {
         let is_held = is_current && state.rollout.is_none() && !release.is_probe(&id);
-        return is_held.then_some(Role::Unsuited);
+        return is_held.then_some(Part::Unsuited);
     }
     match (content.stage, is_current) {
-        (ReleaseStage::Trying, true) => Some(Role::New),
-        (ReleaseStage::Trying, false) => Some(Role::Replaced),
+        (ReleaseStage::Trying, true) => Some(Part::New),
+        (ReleaseStage::Trying, false) => Some(Part::Replaced),
         (ReleaseStage::Over, _) | (_, false) => None,
-        (_, true) => Some(Role::Unsuited),
+        (_, true) => Some(Part::Unsuited),
     }
 }
 
@@ -120,22 +115,16 @@ fn has_rejected_start(pod: &Pod, head: &Head) -> bool {
     has_run_since && !may_be_outage
 }
 
-/// Takes the pods that wait for the first step out of the lists. They have no files, so they say
-/// nothing about any content, and they lack no access.
-fn set_waiting_pods_aside(inputs: &mut RolloutInputs, head: &Head) {
-    let waits = |pod: &&PodTemplate| {
-        let is_asked_to = restart_of(pod, head).is_some_and(|trial| {
-            !trial.has_ended
-                && trial.further_pods == FurtherPods::Wait
-                && trial.began.is_some()
-                && !trial.is_first(&pod_id(&pod.pod))
-        });
-        is_asked_to && !inputs.replicas.contains_key(&pod.pod)
-    };
-    let waiting: Vec<_> = inputs.starting.iter().filter(waits).collect();
-    (inputs.pods).retain(|pod| waiting.iter().all(|of| of.pod != pod.uid));
-    (inputs.without_access).retain(|pod| waiting.iter().all(|of| of.name != pod.name));
-    inputs.waiting_pods = waiting.len();
+/// Whether a starting pod of this template is to wait for the first step. It has no files, so it
+/// says nothing about any content, and it lacks no access.
+#[must_use]
+pub fn must_wait(template: &PodTemplate, head: &Head) -> bool {
+    restart_of(template, head).is_some_and(|trial| {
+        !trial.has_ended
+            && trial.further_pods == FurtherPods::Wait
+            && trial.began.is_some()
+            && !trial.is_first(&pod_id(&template.pod))
+    })
 }
 
 /// A pod that a restart is about to replace needs no further restart for its new files.
@@ -145,7 +134,7 @@ fn excuse_pods_that_restart(inputs: &mut RolloutInputs, rollout: &Rollout, head:
         rollout.progress_deadline().seconds(),
     );
     let is_moving = |(workload, deploy): &(&String, &Deploy)| {
-        inputs.templates().any(|pod| {
+        inputs.pods.templates().any(|pod| {
             pod.workload == **workload
                 && pod.hash == deploy.template
                 && now - pod.created_at < deadline.cast_signed()
@@ -158,7 +147,7 @@ fn excuse_pods_that_restart(inputs: &mut RolloutInputs, rollout: &Rollout, head:
         .collect();
     for pod in inputs
         .pods
-        .iter_mut()
+        .taking_part_mut()
         .filter(|pod| !pod.health.outdated.is_empty())
     {
         let is_replaced = pod.health.template.iter().any(|own| {

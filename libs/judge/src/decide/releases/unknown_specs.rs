@@ -5,22 +5,21 @@
 //! itself ends the rollback, and the checks of the successors judge the content before any
 //! application sees it.
 
-use quorate_crds::{ReplicaState, RollbackCause, RolledBack, Strategy, head::Head};
+use quorate_crds::{ReplicaState, ReturnReason, RollbackCause, RolledBack, Strategy, head::Head};
 
 use crate::{
-    decide::facts::{DecisionInput, RolloutInputs, Times, rollout_of},
+    decide::{
+        facts::{DecisionInput, RolloutInputs, Times, rollout_of},
+        rejected_changes::{Comeback, Occasion, may_return},
+    },
     observed::Pod,
 };
 
-/// The most candidates after the published revision. Pods that keep being replaced, as those of a
-/// `CronJob`, would otherwise vote forever.
-const MAX_CANDIDATES: i64 = 6;
-
-/// The rollback that ends because the pods which caused it have successors.
+/// The rollback that ends because the pods which caused it have successors, and its return.
 pub(super) fn outdated_rollback<'a>(
-    context: &DecisionInput<'_>,
+    context: &DecisionInput<'a>,
     head: &'a Head,
-) -> Option<&'a RolledBack> {
+) -> Option<(&'a RolledBack, Comeback<'a>)> {
     let (spec, inputs) = (context.spec, context.inputs);
     let rollback = head.rollout_state.rolled_back.as_ref()?;
     let is_desired =
@@ -28,15 +27,24 @@ pub(super) fn outdated_rollback<'a>(
     let is_recent =
         inputs.seconds_since(rollback.at) < rollout_of(spec).progress_deadline().seconds();
     let is_free = !spec.suspend && spec.pin.is_none();
-    let has_successors =
-        has_new_template(inputs, rollback) || has_new_bare_pods(context, head, rollback);
-    (is_desired && is_recent && is_free && has_successors).then_some(rollback)
+    if !is_desired || !is_recent || !is_free {
+        return None;
+    }
+    let reason = ReturnReason::PodsReplaced;
+    let published = head.revision;
+    let of_bare_pods =
+        has_new_bare_pods(context, head, rollback).then_some(Occasion::NewBarePods { published });
+    let mut occasions = new_template(inputs).into_iter().chain(of_bare_pods);
+    let occasion =
+        occasions.find(|occasion| may_return(&head.rollout_state, rollback, reason, *occasion))?;
+    Some((rollback, Comeback::on(occasion, reason, inputs)))
 }
 
-/// Whether a workload of pods with fixed content has got a new template since their refusal.
-fn has_new_template(inputs: &RolloutInputs, rollback: &RolledBack) -> bool {
-    let since_rollback = rollback.at.as_second()..=inputs.now.as_second() + Times::CLOCK_SKEW;
-    (inputs.template_changed_at).is_some_and(|at| since_rollback.contains(&at.as_second()))
+/// The last new template of a workload whose pods have fixed content, and have refused the change.
+fn new_template(inputs: &RolloutInputs) -> Option<Occasion<'static>> {
+    let at = inputs.template_changed_at?;
+    let is_past = at.as_second() <= inputs.now.as_second() + Times::CLOCK_SKEW;
+    is_past.then_some(Occasion::NewTemplate(at))
 }
 
 /// Whether checks have refused the content, and all pods are newer than that and have no template.
@@ -60,7 +68,6 @@ fn has_new_bare_pods(context: &DecisionInput<'_>, head: &Head, rollback: &Rolled
     };
     !context.spec.files_from.is_empty()
         && was_refused_by_checks
-        && (1..MAX_CANDIDATES).contains(&rollback.revision.saturating_sub(head.revision))
-        && !inputs.pods.is_empty()
-        && inputs.pods.iter().all(is_bare_successor)
+        && inputs.pods.has_followers()
+        && inputs.pods.followers().all(is_bare_successor)
 }

@@ -20,7 +20,7 @@ use quorate_crds::{
 
 use super::Step;
 use crate::{
-    decide::{facts::Times, pods::Exposure},
+    decide::{facts::Times, pods::Exposure, rejected_changes::Occasion},
     observed::{ObservedCandidate, ReplicaReport},
 };
 
@@ -29,7 +29,7 @@ const MAX_PROBES: usize = 100;
 
 /// Why the content of a release is no longer on trial.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Occasion {
+enum Ground {
     /// A person has aborted or reverted it.
     Command,
     /// The new pods have failed with it.
@@ -40,7 +40,7 @@ enum Occasion {
     FailureOfOthers,
 }
 
-impl Occasion {
+impl Ground {
     fn of(release: &Release, state: &RolloutState) -> Self {
         let Some(rollback) = &state.rolled_back else {
             return Self::Command;
@@ -80,10 +80,10 @@ impl Step<'_> {
             content.stage,
             ReleaseStage::Probing | ReleaseStage::Stranded
         ) {
-            let occasion = Occasion::of(release, state);
-            content.stage = self.next_stage(release, &content, (occasion, state));
+            let ground = Ground::of(release, state);
+            content.stage = self.next_stage(release, &content, (ground, state));
             if content.stage == ReleaseStage::Probing {
-                self.choose_probes(release, &mut content, (occasion, state));
+                self.choose_probes(release, &mut content, (ground, state));
             } else {
                 // The content may be bad, so a pod that serves without it does not get it back.
                 let pods = self.new_pods(release);
@@ -94,12 +94,11 @@ impl Step<'_> {
             }
             // Pods that are created meanwhile must not start on files that were not written for
             // them, unless the content is the likelier cause of the failure.
-            let needs_content =
-                content.stage == ReleaseStage::Stranded || !occasion.blames_content();
+            let needs_content = content.stage == ReleaseStage::Stranded || !ground.blames_content();
             release.current.needs = self.kept_candidate(release).filter(|_| needs_content);
             let is_untried = content.stage == ReleaseStage::Probing && content.probes.is_empty();
             if content.stage == ReleaseStage::Stranded || is_untried {
-                self.try_once_more(release, &mut content, (occasion, state));
+                self.try_once_more(release, &mut content, (ground, state));
             }
         }
         if content.stage == ReleaseStage::Over {
@@ -112,7 +111,7 @@ impl Step<'_> {
         self,
         release: &Release,
         content: &ReleaseContent,
-        (occasion, state): (Occasion, &RolloutState),
+        (ground, state): (Ground, &RolloutState),
     ) -> ReleaseStage {
         let (pods, published) = (self.new_pods(release), self.head.revision);
         let refuses = |report: &ReplicaReport| {
@@ -127,8 +126,8 @@ impl Step<'_> {
         };
         // A pod that crashes from time to time is ready in between, which proves nothing.
         let was_only_unready = matches!(
-            occasion,
-            Occasion::Outage | Occasion::OwnFailure(RollbackCause::Unready)
+            ground,
+            Ground::Outage | Ground::OwnFailure(RollbackCause::Unready)
         );
         let has_recovered = |(pod, _): &(Exposure<'_>, _)| {
             let rolled_back_at = state.rolled_back.as_ref().map(|of| of.at.as_second());
@@ -150,7 +149,7 @@ impl Step<'_> {
         self,
         release: &Release,
         content: &mut ReleaseContent,
-        (occasion, state): (Occasion, &RolloutState),
+        (ground, state): (Ground, &RolloutState),
     ) {
         let pods = self.new_pods(release);
         let id = |exposure: &Exposure<'_>| pod_id(&exposure.pod.uid);
@@ -159,7 +158,7 @@ impl Step<'_> {
         let has_probe_lasted = pods.iter().any(|(pod, report)| {
             report.has_files_of(self.head.revision) && runs_on_its_files(*pod, report)
         });
-        if has_probe_lasted && occasion.blames_content() {
+        if has_probe_lasted && ground.blames_content() {
             let others: Vec<_> = (all().map(id))
                 .filter(|id| !content.probes.contains(id))
                 .take(MAX_PROBES.saturating_sub(content.probes.len()))
@@ -168,12 +167,12 @@ impl Step<'_> {
         } else if content.probes.is_empty() {
             // A revert in the middle of a release is most likely the rollback of both, which ends
             // the new pods anyway.
-            let may_risk_any_pod = occasion.blames_content()
-                && (state.rolled_back.is_some() || release.since.is_none());
+            let may_risk_any_pod =
+                ground.blames_content() && (state.rolled_back.is_some() || release.since.is_none());
             let is_down = |pod: &Exposure<'_>| {
                 let health = &pod.pod.health;
                 let has_run = health.start.ready.is_some() || health.crashes() > 0;
-                !pod.works() && (has_run || occasion.blames_content())
+                !pod.works() && (has_run || ground.blames_content())
             };
             let probe = all()
                 .filter(|pod| may_risk_any_pod || is_down(pod))
@@ -201,7 +200,7 @@ impl Step<'_> {
         self,
         release: &mut Release,
         content: &mut ReleaseContent,
-        (occasion, state): (Occasion, &mut RolloutState),
+        (ground, state): (Ground, &mut RolloutState),
     ) {
         use RollbackCause::{Crashed, Deadline, NeverWorked, SharedOutage, Unready};
         let Some(rollback) = state.rolled_back.clone() else {
@@ -209,25 +208,27 @@ impl Step<'_> {
         };
         let pods = self.new_pods(release);
         let have_recovered = matches!(
-            occasion,
-            Occasion::Outage
-                | Occasion::OwnFailure(Crashed | Deadline | NeverWorked | SharedOutage | Unready)
+            ground,
+            Ground::Outage
+                | Ground::OwnFailure(Crashed | Deadline | NeverWorked | SharedOutage | Unready)
         ) && content.stage == ReleaseStage::Stranded
-            && !content.is_retried
             && !pods.is_empty()
             && pods.iter().all(|(pod, _)| pod.is_steady(Times::RECOVERY));
-        let lacks_password = self.context.desired.iter().any(|desired| {
-            let is_rejected = desired.is_known_as(&rollback.hash, rollback.inputs.as_ref());
-            desired.is_rotation && !(is_rejected && content.is_retried)
-        });
-        let reason = if lacks_password {
-            ReturnReason::PasswordNeedsIt
-        } else if have_recovered {
-            ReturnReason::NewPodsRecovered
-        } else {
+        if self.context.spec.suspend {
             return;
+        }
+        let password = self.context.desired.iter().find(|new| new.is_rotation);
+        let lacks_password = password.is_some_and(|desired| {
+            let was_tried = desired.is_known_as(&rollback.hash, rollback.inputs.as_ref());
+            let occasion = Occasion::Password { content, was_tried };
+            self.bring_back(state, &rollback, ReturnReason::PasswordNeedsIt, occasion)
+        });
+        let mut returns_for_recovery = || {
+            let occasion = Occasion::Release(Some(content));
+            have_recovered
+                && self.bring_back(state, &rollback, ReturnReason::NewPodsRecovered, occasion)
         };
-        if !self.context.spec.suspend && self.bring_back(state, &rollback, reason) {
+        if lacks_password || returns_for_recovery() {
             content.after = state.highest.max(self.head.revision);
             content.is_retried = true;
             content.probes.clear();

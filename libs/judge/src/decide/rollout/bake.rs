@@ -9,7 +9,7 @@ use crate::{
         delivery::{halt, stamp},
         facts::{
             Action, BlockReason, Decision, DecisionInput, Desired, Kept, NoOpReason, Progress,
-            RolloutInputs, Stay, Times, Verdict, words::rough_duration,
+            RolloutInputs, Rule, Stay, Times, Verdict, words::rough_duration,
         },
         pods::{self, Exposure, Row, Sides, Stage},
         verdict::{
@@ -62,7 +62,7 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
         Ok(desired) if is_held(desired) => false,
         Ok(desired) if !desired.is_known_as(&head.hash, head.inputs.as_ref()) => true,
         Ok(desired) if !desired.is_explained_by(published) => {
-            return Some(Action::UpdateProvenance(desired.clone()).into());
+            return Some(Action::UpdateProvenance(desired.clone()).by(Rule::ProvenanceChanged));
         }
         _ => false,
     };
@@ -81,10 +81,10 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     let is_halted = halt::standing(head, inputs).is_some();
     let is_untried = inputs.is_held || inputs.stays_aside() || (has_no_pods && !is_halted);
     let Some(time) = time(rollout, inputs).filter(|_| !is_promoted && !is_untried) else {
-        return Some(set_start(head, None).into());
+        return Some(set_start(head, None).by(Rule::BakeSkipped));
     };
     if since.as_second() > inputs.now.as_second() + Times::CLOCK_SKEW {
-        return Some(set_start(head, Some(inputs.now)).into());
+        return Some(set_start(head, Some(inputs.now)).by(Rule::ClockSetBack));
     }
     let mut readers = pods::readers(head, inputs);
     let started = pods::started(head, inputs).into_iter();
@@ -136,19 +136,19 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
         .or_else(|| comparisons::unexplained_failure(&case));
     let verdict = case.verdict_while_baking(&bake, &gates);
     let remedy = verdict.map(|verdict| case.act_on(verdict));
-    let action = match remedy.or(kept.map(|kept| Action::Block(BlockReason::Kept(kept)))) {
+    let decision = match remedy.or(kept.map(|kept| Action::Block(BlockReason::Kept(kept)))) {
         // The revision has failed and nothing is restored, so only the newer content can help, and
         // it need not wait. The bake time stays open, so the revision never counts as good.
         Some(Action::Block(_)) if has_successor => return None,
-        Some(action) => action,
+        Some(action) => action.by(Rule::BakeFails),
         None if gates.remaining > 0 || !gates.unmet.is_empty() => {
-            Action::NoOp(NoOpReason::Progressing)
+            Action::NoOp(NoOpReason::Progressing).by(Rule::Baking)
         }
-        None if inputs.relisted => set_start(head, None),
-        None => Action::Relist,
+        None => set_start(head, None)
+            .if_relisted(inputs)
+            .by(Rule::BakePassed),
     };
     Some(Decision {
-        action,
         progress: Some(Progress {
             bake_ends_at: waits
                 .is_none()
@@ -156,6 +156,7 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
             ..progress(gates, waits, has_successor)
         }),
         problems: context.desired.as_ref().err().cloned(),
+        ..decision
     })
 }
 
@@ -210,7 +211,10 @@ fn lack_of_pods(case: &Case<'_>, since: Timestamp, time: Span) -> Option<Kept> {
     let waits_for_person =
         inputs.control.paused || workload.state.availability == Availability::Paused;
     let has_run = |exposure: &Exposure<'_>| {
-        !matches!(Stage::of(exposure.pod), Stage::Stranded | Stage::Preparing)
+        !matches!(
+            Stage::of(exposure.pod),
+            Stage::Unscheduled | Stage::Lost | Stage::Preparing
+        )
     };
     let is_late = inputs.seconds_since(since) >= time.seconds() + deadline.seconds();
     let has_pod = pods::started(case.head, inputs).iter().any(has_run);

@@ -43,10 +43,7 @@ use crate::{
             offers,
         },
     },
-    observed::{
-        Pod, ReplicaReport,
-        health::{Lifetime, Role},
-    },
+    observed::{Part, Pod, ReplicaReport, health::Lifetime},
 };
 
 /// The canary pods, by what they report about the candidate.
@@ -106,7 +103,7 @@ fn tally<'a>(
     );
     for (pod, replica) in inputs
         .reporting()
-        .filter(|(pod, _)| matches(&pod.placement) && pod.health.role.tries())
+        .filter(|(pod, _)| matches(&pod.placement) && pod.rights().tries)
     {
         let state = replica.refers_to(&active.proposal).then_some(replica.state);
         // A pod that has kept a value from the last rollback refuses any files until it is
@@ -137,8 +134,13 @@ fn tally<'a>(
     }
     // If all pods belong to Jobs, possibly none of them lives as long as a bake time, and the step
     // would never end. So a pod that has succeeded with the candidate counts as having applied it.
-    let matching = || inputs.pods.iter().filter(|pod| matches(&pod.placement));
-    if matching().all(|pod| pod.health.lifetime != Lifetime::Service && pod.health.role.tries()) {
+    let matching = || {
+        inputs
+            .pods
+            .followers()
+            .filter(|pod| matches(&pod.placement))
+    };
+    if matching().all(|pod| pod.health.lifetime != Lifetime::Service && pod.rights().tries) {
         for pod in matching().filter(|pod| pod.health.lifetime == Lifetime::Succeeded) {
             let report = inputs.replicas.get(&pod.uid);
             if report
@@ -190,10 +192,10 @@ fn bake_start(active: &ActiveRollout, groups: &Groups<'_>, inputs: &RolloutInput
         .filter(|at| *at >= active.since)
         .map_or(inputs.now, |at| at.min(inputs.now));
     let outages = inputs.gates.values().filter_map(|gate| gate.shared_at);
-    let of_release = groups.new.iter().map(|canary| &canary.pod.health);
+    let of_release = groups.new.iter().map(|canary| canary.pod);
     let first_ready = of_release
-        .filter(|health| health.role == Role::New)
-        .filter_map(|health| Timestamp::from_second(health.start.ready?.at).ok())
+        .filter(|pod| pod.part == Part::New)
+        .filter_map(|pod| Timestamp::from_second(pod.health.start.ready?.at).ok())
         .min()
         .map(|at| at.min(inputs.now));
     outages.chain(first_ready).fold(recorded, Ord::max)

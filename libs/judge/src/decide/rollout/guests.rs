@@ -49,7 +49,7 @@ impl<'a> Guests<'a> {
 
     fn of_jobs(self) -> impl Iterator<Item = String> {
         let jobs = &self.head.rollout_state.health.jobs;
-        let pods = self.inputs.jobs.iter().filter(move |pod| {
+        let pods = self.inputs.pods.jobs().filter(move |pod| {
             let has_ended = matches!(pod.state, JobState::Failed | JobState::Succeeded);
             let job = jobs.get(&pod.job).filter(|job| job.gets_change);
             !has_ended && job.is_some_and(|job| job.change == self.proposal.hash)
@@ -65,7 +65,7 @@ impl<'a> Guests<'a> {
             let deploy = release.and_then(|release| release.deploy.as_ref());
             deploy.is_some_and(|deploy| deploy.template == *hash)
         };
-        let starting = inputs.starting.iter().filter_map(|pod| {
+        let starting = inputs.pods.starting().filter_map(|pod| {
             let (trial, id) = (self.restart(&pod.workload)?, pod_id(&pod.pod));
             (is_deployed(&pod.workload, &pod.hash) && trial.admits(&id)).then_some(id)
         });

@@ -113,7 +113,7 @@ pub fn evaluate(
         progress.gates_due.clear();
         return (RolloutOutcome::Wait, progress);
     }
-    if inputs.is_for_restarts() && inputs.staying_pinned().next().is_some() {
+    if inputs.is_for_restarts() && inputs.pods.staying_fixed().next().is_some() {
         return (
             for_restarts((rollout, head), active, outcome, inputs),
             progress,

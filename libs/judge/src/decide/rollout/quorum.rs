@@ -20,7 +20,7 @@ use crate::{
         Progress, RolloutInputs, Times, Verdict,
         words::{name_list, rejection_reasons, rough_duration},
     },
-    observed::{Pod, ReplicaReport, health::Role},
+    observed::{Part, Pod, ReplicaReport},
 };
 
 /// The report that counts as a pod's vote.
@@ -37,13 +37,14 @@ fn ballot<'a>(
         let report = inputs.replicas.get(&voter.uid)?;
         report.refers_to(&active.proposal).then_some(report)
     };
-    if pod.health.role != Role::Replaced {
+    if !pod.rights().has_proxy {
         return vote_of(pod);
     }
     let is_refusal = |report: &&ReplicaReport| report.state == ReplicaState::Rejected;
-    let successors = inputs.pods.iter().filter(|other| {
-        other.health.role == Role::New && other.health.workload == pod.health.workload
-    });
+    let successors = inputs
+        .pods
+        .followers()
+        .filter(|other| other.part == Part::New && other.health.workload == pod.health.workload);
     let is_late = inputs.seconds_since(active.since) >= Times::REPORT_TIMEOUT;
     let own = || vote_of(pod).filter(|report| is_late && !is_refusal(report));
     successors
@@ -67,8 +68,7 @@ impl<'a> Votes<'a> {
     fn count(active: &ActiveRollout, inputs: &'a RolloutInputs) -> Self {
         let mut votes = Self::default();
         // A pod on a lost node may still serve, so it stays a voter.
-        let all = inputs.pods.iter().chain(&inputs.away);
-        for pod in all.filter(|pod| inputs.is_eligible(pod)) {
+        for pod in inputs.pods.enrolled().filter(|pod| inputs.is_eligible(pod)) {
             votes.total += 1;
             let report = ballot(pod, active, inputs);
             match report.map(|report| (report.state, report)) {

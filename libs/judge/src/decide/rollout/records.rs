@@ -109,12 +109,12 @@ fn interrupted(active: &ActiveRollout, earlier: Option<PodSet>) -> Option<PodSet
 }
 
 fn unhealthy(inputs: &RolloutInputs) -> Option<PodSet> {
-    let unhealthy = inputs.pods.iter().filter(|pod| is_unhealthy(pod));
+    let unhealthy = inputs.pods.followers().filter(|pod| is_unhealthy(pod));
     let set = PodSet {
         at: inputs.now,
         pods: unhealthy.map(|pod| pod_id(&pod.uid)).collect(),
     };
-    (!inputs.pods.is_empty() && set.pods.len() <= MAX_UNHEALTHY).then_some(set)
+    (inputs.pods.has_followers() && set.pods.len() <= MAX_UNHEALTHY).then_some(set)
 }
 
 /// Whether the present step needs to be confirmed in time. A pause does not, because a person has

@@ -21,7 +21,7 @@ use crate::{
         pods::{Exposure, Victims, is_unhealthy},
         verdict::offers,
     },
-    observed::{Pod, ReplicaReport, health::Role},
+    observed::{Part, Pod, ReplicaReport},
 };
 
 /// The longest list of canary pods. It takes 150 kB of the 256 KiB that the annotations of the
@@ -43,8 +43,8 @@ pub(super) fn nobody(rollout: &Rollout, inputs: &RolloutInputs) -> RolloutMode {
         .any(|step| step.is_targeted() || step.pause.is_some())
         || inputs
             .pods
-            .iter()
-            .any(|pod| pod.health.role != Role::Ordinary);
+            .followers()
+            .any(|pod| pod.part != Part::Ordinary);
     let allows_list = (1..=LISTED_BY_DEFAULT).contains(&inputs.following().count());
     if needs_list || allows_list {
         RolloutMode::CanaryPods {
@@ -136,7 +136,7 @@ impl<'a> Choice<'a> {
         let has_refused = offer
             .and_then(|offer| offer.refused_by.as_ref())
             .is_some_and(|id| *id == pod_id(&pod.uid));
-        let needs_it = pod.health.role == Role::New && !pod.ready;
+        let needs_it = pod.part == Part::New && !pod.ready;
         if has_refused || needs_it || interrupted.is_some_and(|canaries| canaries.has(&pod.uid)) {
             Fitness::Involved
         } else if is_unhealthy(pod) || report.reload.has_hook_worked {
@@ -159,14 +159,14 @@ impl<'a> Choice<'a> {
             .releases
             .get(&template.workload);
         if self.guests().restart(&template.workload).is_some() {
-            return pod.health.role == Role::New;
+            return pod.part == Part::New;
         }
         let starts_on = release.and_then(|release| release.current.starts_on.as_ref());
         let since = report.switched_at().unwrap_or_default();
         let exposure = Exposure { pod, since };
         let has_started_on_it =
             report.has_files_of(self.proposal.revision) && exposure.has_started_with_files();
-        pod.health.role == Role::New
+        pod.part == Part::New
             && starts_on == Some(&self.proposal.hash)
             && (has_started_on_it || !exposure.works())
     }
@@ -177,7 +177,7 @@ impl<'a> Choice<'a> {
         let (inputs, workload) = (self.inputs, &pod.health.workload);
         let has_successor = || {
             inputs.following().any(|(other, report)| {
-                other.health.role == Role::New
+                other.part == Part::New
                     && other.health.workload == *workload
                     && report.has_files_of(self.proposal.revision)
             })
@@ -198,7 +198,7 @@ impl<'a> Choice<'a> {
         let is_chosen =
             |pod: &Pod, report: &ReplicaReport| active.selects(&pod.uid, report.created_at);
         let belongs = |pod: &Pod, report: &ReplicaReport| {
-            let stays = || pod.health.role.tries() && !self.hands_over(pod, active);
+            let stays = || pod.rights().tries && !self.hands_over(pod, active);
             self.joins_by_release(pod, report)
                 || guests.contains(&pod_id(&pod.uid))
                 || is_chosen(pod, report) && stays()
@@ -267,7 +267,7 @@ impl<'a> Choice<'a> {
             // that still serve. So the pods that are not ready are chosen first.
             let ready: BTreeSet<_> = inputs
                 .pods
-                .iter()
+                .followers()
                 .filter(|pod| pod.ready)
                 .map(|pod| &pod.uid)
                 .collect();
@@ -289,12 +289,9 @@ impl<'a> Choice<'a> {
 /// Whether a step may choose a pod. A pod that needs the content of its own release would fail on
 /// any other candidate. So such a pod is chosen only if it is down and no ordinary pod is ready.
 fn may_try(pod: &Pod, inputs: &RolloutInputs) -> bool {
-    let can_judge = |other: &Pod| other.ready && other.health.role == Role::Ordinary;
-    match pod.health.role {
-        Role::Ordinary | Role::New => true,
-        Role::Replaced | Role::Aside => false,
-        Role::Unsuited => !pod.ready && !inputs.pods.iter().any(can_judge),
-    }
+    let can_judge = |other: &Pod| other.ready && other.part == Part::Ordinary;
+    let is_last_resort = || !pod.ready && !inputs.pods.followers().any(can_judge);
+    pod.rights().can_be_chosen || (pod.part == Part::Unsuited && is_last_resort())
 }
 
 /// Whether a step that has lost its canary pods must wait for their successors. Somebody may have
@@ -316,7 +313,7 @@ pub(super) fn awaits_successor(
         let peers = || {
             inputs
                 .pods
-                .iter()
+                .followers()
                 .filter(|peer| peer.uid != pod.uid && peer.health.workload == pod.health.workload)
         };
         let is_on_its_way = |peer: &Pod| {
@@ -324,8 +321,9 @@ pub(super) fn awaits_successor(
                 || (peer.health.start.ready.is_none()
                     && peer.health.created_at >= active.since.as_second())
         };
-        let expects_a_pod =
-            inputs.has_lost_pods || inputs.has_starting_pods || peers().any(is_on_its_way);
+        let expects_a_pod = inputs.has_lost_pods
+            || inputs.oldest_starting_pod.is_some()
+            || peers().any(is_on_its_way);
         expects_a_pod && !peers().any(|peer| peer.ready && !peer.terminating)
     })
 }

@@ -12,7 +12,7 @@ use quorate_crds::{ActiveRollout, LostCanaries, RollbackCause, Step, pod_id};
 
 use super::selection::Choice;
 use crate::{
-    decide::facts::{RolloutInputs, Times, Verdict},
+    decide::facts::{PodRow, RolloutInputs, Times, Verdict},
     observed::Pod,
 };
 
@@ -47,7 +47,7 @@ impl<'a> Successors<'a> {
         }
         let silent = inputs.following().filter(|(pod, report)| {
             self.is_chosen(active, pod)
-                && pod.health.role.tries()
+                && pod.rights().tries
                 && !report.refers_to(&active.proposal)
                 && pod.health.changed_at < active.since.as_second()
                 && !record.successors.contains(&pod_id(&pod.uid))
@@ -55,8 +55,8 @@ impl<'a> Successors<'a> {
         let silent: Vec<_> = silent.map(|(pod, _)| pod).collect();
         // A few pods must not speak for many, whose sidecars the change may have stopped.
         let known = inputs
-            .away
-            .iter()
+            .pods
+            .away()
             .filter(|pod| pod.health.lost_at.is_none());
         let are_few = silent.len() * 2 + known.count() < inputs.following().count();
         if are_few { silent } else { Vec::new() }
@@ -67,14 +67,16 @@ impl<'a> Successors<'a> {
     pub fn replace(self, step: (usize, &Step)) -> Option<(ActiveRollout, LostCanaries)> {
         let (inputs, active) = (self.choice.inputs, self.active);
         let mut record = self.record();
-        let lost = inputs.away.iter().filter(|pod| self.is_chosen(active, pod));
+        let lost = inputs.pods.away().filter(|pod| self.is_chosen(active, pod));
         let ids = lost.chain(self.silent(&record)).map(|pod| pod_id(&pod.uid));
         let gone: BTreeSet<_> = ids.filter(|id| !record.pods.contains(id)).collect();
         if gone.is_empty() || record.pods.len() >= MAX_PODS {
             return None;
         }
         let mut reachable: RolloutInputs = inputs.clone();
-        (reachable.pods).retain(|pod| !gone.contains(&pod_id(&pod.uid)));
+        let stays =
+            |row: &PodRow| !row.pod.rights().takes_part || !gone.contains(&pod_id(&row.pod.uid));
+        reachable.pods.rows.retain(stays);
         let choice = Choice {
             inputs: &reachable,
             ..self.choice
@@ -83,7 +85,9 @@ impl<'a> Successors<'a> {
             mode: choice.first_pods(active.mode.clone(), step),
             ..active.clone()
         };
-        let added = (reachable.pods.iter())
+        let added = reachable
+            .pods
+            .followers()
             .filter(|pod| self.is_chosen(&next, pod) && !self.is_chosen(active, pod));
         let added: Vec<_> = added.map(|pod| pod_id(&pod.uid)).collect();
         if !added.is_empty() {
@@ -98,7 +102,7 @@ impl<'a> Successors<'a> {
     /// The nodes of a failing zone are marked together, and most have other pods too.
     pub fn verdict(self) -> Option<Verdict> {
         let (inputs, record) = (self.choice.inputs, self.record());
-        let all = inputs.away.iter().chain(&inputs.pods);
+        let all = inputs.pods.enrolled();
         let lost: Vec<_> = all
             .filter_map(|pod| Some((pod, pod.health.lost_at?)))
             .collect();

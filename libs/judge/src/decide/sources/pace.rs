@@ -74,22 +74,24 @@ impl Pace<'_> {
     /// replaced, as by a restart or a drain, need no help.
     #[must_use]
     pub fn has_nothing_to_lose(&self) -> bool {
-        let has_failed = (self.inputs.staying_pinned()).any(|pinned| !self.goes_well(&pinned.pod));
+        let has_failed = (self.inputs.pods.staying_fixed()).any(|row| !self.goes_well(&row.pod));
         !self.is_serving() && (has_failed || self.workload.state.desired == 0)
     }
 
     fn goes_well(&self, pod: &Pod) -> bool {
         let starts = pods::starts(&rollout_of(self.spec), self.head, self.inputs);
         match Stage::of(pod) {
-            Stage::Ready | Stage::Resting | Stage::Stranded | Stage::Preparing => true,
+            Stage::Ready | Stage::Resting | Stage::Unscheduled | Stage::Lost | Stage::Preparing => {
+                true
+            }
             Stage::Starting => running_for(pod) < starts.expected(pod),
             Stage::Unready | Stage::Crashing | Stage::Uncreatable => false,
         }
     }
 
     fn is_serving(&self) -> bool {
-        let mut all = self.inputs.staying_pinned();
-        all.any(|pinned| matches!(Stage::of(&pinned.pod), Stage::Ready | Stage::Resting))
+        let mut all = self.inputs.pods.staying_fixed();
+        all.any(|row| matches!(Stage::of(&row.pod), Stage::Ready | Stage::Resting))
     }
 
     fn restarts(&self) -> bool {
@@ -222,16 +224,15 @@ impl Pace<'_> {
     /// The Unix second since which all pods work with the published content.
     #[must_use]
     pub fn works_since(&self) -> Option<i64> {
-        let placed = (self.inputs.staying_pinned())
-            .filter(|pinned| Stage::of(&pinned.pod) != Stage::Stranded);
-        let times = placed.map(|pinned| {
+        let placed =
+            (self.inputs.pods.staying_fixed()).filter(|row| !Stage::of(&row.pod).lacks_node());
+        let times = placed.map(|row| {
             Some(
-                pinned
-                    .pod
+                row.pod
                     .health
                     .start
                     .ready
-                    .filter(|_| pinned.has(self.head))?
+                    .filter(|_| row.has(self.head))?
                     .at,
             )
         });

@@ -4,11 +4,9 @@
 //! correction. Guarantees that the change of any other source neither waits for them nor brings
 //! them back. But before two that have failed apart stay rejected, they get one trial together.
 
-use std::collections::BTreeSet;
-
 use jiff::Timestamp;
 use quorate_crds::{
-    ContentStanding, RejectedSource, ReturnReason, RolledBack, RolloutState,
+    RejectedSource, RolledBack, RolloutState,
     head::{Bundle, Head},
 };
 use quorate_resolve::workload::{Source, View};
@@ -16,7 +14,7 @@ use quorate_resolve::workload::{Source, View};
 use super::Comparison;
 use crate::decide::{
     delivery::rotation::is_bystander,
-    rejected_changes::{Comeback, RejectedChanges, latest_withheld, may_return, of_revision},
+    rejected_changes::{RejectedChanges, current_sources, latest_withheld},
 };
 
 /// The last rollback, if its sources have yet to be recorded.
@@ -39,25 +37,9 @@ pub fn remember(
     failed: Option<&Bundle>,
 ) -> Vec<RejectedSource> {
     let state = &head.rollout_state;
-    let mut all = state.health.rejected_sources.clone();
-    if let Some((rollback, failed)) = state.rolled_back.as_ref().zip(failed) {
-        let new = suspects((head, rollback), (comparison, failed), &all);
-        let was_joint = |new: &RejectedSource| {
-            all.iter()
-                .any(|old| old.is_on_joint_trial && old.digest == new.digest)
-        };
-        if !new.is_empty() && new.iter().all(was_joint) {
-            // Each keeps its own rollback, so that a password is still retried without a typo.
-            for old in all.iter_mut().filter(|old| old.is_on_joint_trial) {
-                (old.is_released, old.is_on_joint_trial) = (false, false);
-            }
-        } else {
-            let is_replaced = |old: &RejectedSource| new.iter().any(|new| new.source == old.source);
-            all.retain(|old| !old.is_released && !is_replaced(old));
-            all.extend(new);
-            try_together(state, &mut all);
-        }
-    }
+    let known = &state.health.rejected_sources;
+    let failed = (state.rolled_back.as_ref().zip(failed))
+        .map(|(rollback, failed)| suspects((head, rollback), (comparison, failed), known));
     // A tool may delete a source in order to create it again.
     let incomplete = &comparison.content.incomplete;
     let is_unchanged = |rejected: &RejectedSource| {
@@ -66,41 +48,7 @@ pub fn remember(
                 .iter()
                 .any(|source| source.to_string() == rejected.source)
     };
-    let corrected: BTreeSet<_> = (all.iter())
-        .filter(|rejected| !rejected.is_released && !is_unchanged(rejected))
-        .map(|rejected| rejected.revision)
-        .collect();
-    for rejected in &mut all {
-        rejected.is_released |=
-            state.rolled_back.is_none() || corrected.contains(&rejected.revision);
-    }
-    all
-}
-
-/// Releases sources that have each failed beside the old content of the other, as a login and its
-/// password do. What a person has taken back stays away.
-fn try_together(state: &RolloutState, all: &mut [RejectedSource]) {
-    let Some(last) = all.last().cloned() else {
-        return;
-    };
-    let is_refused = |source: &RejectedSource| {
-        let record = of_revision(state, source.revision);
-        record.is_some_and(|record| !may_return(state, &record.rollback, ReturnReason::JointTrial))
-    };
-    let is_untried = |earlier: &RejectedSource| {
-        earlier.revision != last.revision
-            && !earlier.tried_without.contains(&last.digest)
-            && earlier.tried_with.as_ref() != Some(&last.digest)
-            && last.tried_with.as_ref() != Some(&earlier.digest)
-    };
-    let returns_anyway = of_revision(state, last.revision)
-        .is_some_and(|rejected| rejected.standing == ContentStanding::Withdrawn);
-    if all.iter().any(is_untried) && !all.iter().any(is_refused) && !returns_anyway {
-        for source in all {
-            (source.is_released, source.is_on_joint_trial) = (true, true);
-            source.tried_with = Some(last.digest.clone());
-        }
-    }
+    current_sources(state, failed, is_unchanged)
 }
 
 /// The sources in which the content of a rollback differs from the published one. A Secret goes
@@ -175,14 +123,7 @@ pub fn upkeep(
         && !is_joint(before)
         && let Some(last) = &before.rolled_back
     {
-        let comeback = Comeback {
-            reason: ReturnReason::JointTrial,
-            code: None,
-            at: now,
-        };
-        let mut changes = RejectedChanges::of(&mut state);
-        changes.bring_back(last, comeback);
-        changes.forget_content(hash);
+        RejectedChanges::of(&mut state).begin_joint_trial(last, hash, now);
         return Some(state);
     }
     let latest = latest_withheld(&state);

@@ -47,6 +47,7 @@ fn pod(name: &str) -> (Pod, ReplicaReport) {
         name: name.into(),
         ready: true,
         terminating: false,
+        part: crate::observed::Part::Ordinary,
         placement: Placement::default(),
         health: PodHealth {
             start,
@@ -87,7 +88,7 @@ impl Trial {
         };
         for (pod, report) in (0..pods).map(|number| pod(&number.to_string())) {
             inputs.replicas.insert(pod.uid.clone(), report);
-            inputs.pods.push(pod);
+            inputs.pods.add_follower(pod);
         }
         let mut head = head(1, "a", None);
         let proposal = ContentRef {
@@ -115,7 +116,7 @@ impl Trial {
         old_pass: Option<bool>,
     ) -> String {
         self.inputs.now = time(second);
-        for pod in &mut self.inputs.pods {
+        for pod in self.inputs.pods.taking_part_mut() {
             pod.health.listed_at = second;
         }
         let answers = Answers {
@@ -270,7 +271,7 @@ fn requests_that_fail_without_a_baseline_never_pass() {
 fn declared_metrics_are_compared_only_under_the_default_steps() {
     let mut trial = Trial::new(2);
     let metrics = Some((quorate_crds::Scheme::Http, 80, "/metrics".into()));
-    trial.inputs.pods[0].health.endpoints = Some(Box::new(Endpoints {
+    trial.inputs.pods.rows[0].pod.health.endpoints = Some(Box::new(Endpoints {
         metrics,
         command: None,
     }));

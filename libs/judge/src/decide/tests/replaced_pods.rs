@@ -44,11 +44,12 @@ impl Upgrade {
     }
 
     fn start_pod(&mut self, name: &str, second: i64) {
-        self.inputs.pods.push(Pod {
+        self.inputs.pods.add_follower(Pod {
             uid: name.into(),
             name: name.into(),
             ready: true,
             terminating: false,
+            part: crate::observed::Part::Ordinary,
             placement: Placement::default(),
             health: PodHealth {
                 first_start: Some(second),
@@ -84,7 +85,7 @@ impl Upgrade {
             until: Some(*second),
             seen_at: *second,
         };
-        let pod = &mut self.inputs.pods[0];
+        let pod = &mut self.inputs.pods.rows[0].pod;
         (pod.ready, pod.health.incidents) = (false, seconds.iter().map(crash).collect());
     }
 
@@ -124,13 +125,13 @@ fn a_change_on_which_no_pod_starts_is_marked() {
     let controls: [Control; 8] = [
         ("one crash", |it| it.crash(&[6])),
         ("after the window", |it| it.crash(&[130, 140])),
-        ("recovered", |it| it.inputs.pods[0].ready = true),
+        ("recovered", |it| it.inputs.pods.rows[0].pod.ready = true),
         ("another pod works", |it| it.start_pod("other", 5)),
-        ("no pod", |it| it.inputs.pods.clear()),
+        ("no pod", |it| it.inputs.pods.rows.clear()),
         ("the first revision", |it| it.head.previous_hash = None),
         ("restored content", |it| it.head.restored = Some(0)),
         ("an unknown past", |it| {
-            it.inputs.pods[0].health.unknown_until = Some(5);
+            it.inputs.pods.rows[0].pod.health.unknown_until = Some(5);
         }),
     ];
     for (case, change) in controls {

@@ -146,6 +146,7 @@ impl Team {
             _ => ReturnReason::OutageOver,
         };
         let comeback = Comeback {
+            occasion: rejected_changes::Occasion::Evidence(Times::default()),
             reason,
             code: None,
             at: Timestamp::UNIX_EPOCH,

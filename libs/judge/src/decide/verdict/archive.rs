@@ -17,19 +17,19 @@ pub fn archived_as(head: &Head, log: &Log) -> Option<i64> {
     Some(*revision)
 }
 
-/// Blocks new content over an unarchived head if its entry may still be written, or if no rollback
-/// could undo it. Rollbacks, pins and aborts are never blocked.
+/// The wait that new content needs over an unarchived head, if its entry may still be written, or if
+/// no rollback could undo the content. Rollbacks, pins and aborts never wait.
 #[must_use]
-pub fn guard(context: &DecisionInput<'_>, head: &Head, action: Action) -> Action {
+pub fn wait(context: &DecisionInput<'_>, head: &Head, action: &Action) -> Option<Action> {
     let is_new_content = matches!(
         action,
         Action::Publish(_) | Action::CreateCandidate(_) | Action::PublishCandidate
     );
     if is_new_content && context.is_archiving {
-        return Action::Block(BlockReason::AwaitingArchive(head.revision));
+        return Some(Action::Block(BlockReason::AwaitingArchive(head.revision)));
     }
     if !is_new_content || archived_as(head, context.log).is_some() {
-        return action;
+        return None;
     }
     let unarchived = if is_good(&rollout_of(context.spec), head, context.inputs) {
         Some(head.revision)
@@ -37,7 +37,5 @@ pub fn guard(context: &DecisionInput<'_>, head: &Head, action: Action) -> Action
         head.last_good
             .filter(|good| !context.log.contains_key(good))
     };
-    unarchived.map_or(action, |good| {
-        Action::Block(BlockReason::AwaitingArchive(good))
-    })
+    unarchived.map(|good| Action::Block(BlockReason::AwaitingArchive(good)))
 }

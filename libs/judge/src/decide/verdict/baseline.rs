@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 use super::{Case, implied_gates::with_implied};
 use crate::{
     decide::{
-        facts::{Action, BlockReason, Decision, Kept, NoOpReason, Stay, Times, proofs},
+        facts::{Action, BlockReason, Decision, Kept, NoOpReason, Rule, Stay, Times, proofs},
         pods::standbys,
     },
     observed::{GateError, GateResult},
@@ -156,7 +156,7 @@ impl Case<'_> {
                     && !is_chosen
                     && matches!(decision.action, Action::NoOp(NoOpReason::Current))
                 {
-                    decision.action = Action::Block(BlockReason::Kept(Kept {
+                    let report = Action::Block(BlockReason::Kept(Kept {
                         failure: format!(
                             "the pods fail gate {}, which has passed before",
                             gate.name
@@ -164,6 +164,7 @@ impl Case<'_> {
                         cause: None,
                         stay: Stay::Proven,
                     }));
+                    decision.overrule(Rule::GateFailsAtRest, report);
                 }
                 let pause = if is_outage {
                     gate.interval().seconds()

@@ -7,8 +7,8 @@ use quorate_crds::{Gate, RollbackCause, Span, Strategy};
 use super::{Case, implied_gates::with_implied};
 use crate::{
     decide::facts::{
-        Action, Arrival, BlockReason, Decision, Kept, NoOpReason, Phase, Progress, Stay, Times,
-        Verdict,
+        Action, Arrival, BlockReason, Decision, Kept, NoOpReason, Phase, Progress, Rule, Stay,
+        Times, Verdict,
     },
     observed::GateError,
     observed::GateState,
@@ -35,51 +35,64 @@ pub fn unexplained_failure(case: &Case<'_>) -> Option<Kept> {
         .find_map(describe)
 }
 
-/// Lets the comparisons go on in the observation period, unless `action` changes something. Behind
-/// long-lived connections, a canary gets its first requests only when the old pods are gone, so the
-/// bake time alone could miss its errors.
+/// Lets the comparisons go on in the observation period, unless the decision changes something.
+/// Behind long-lived connections, a canary gets its first requests only when the old pods are gone,
+/// so the bake time alone could miss its errors.
 #[must_use]
-pub fn observe(case: &Case<'_>, action: Action) -> Decision {
-    let inputs = case.inputs;
-    let is_change = case.head.previous_hash.is_some() && case.head.restored.is_none();
-    let is_chosen = inputs.control.force_promote == Some(case.head.revision);
-    let stays = matches!(action, Action::NoOp(_) | Action::Block(_));
-    let is_judged = stays && is_change && !is_chosen && !inputs.is_held && !inputs.is_aside();
-    // Once a later candidate has been tried, the results of the gates are about that candidate.
-    // They must not count against the published revision.
-    let is_newest = case.head.rollout_state.highest <= case.head.revision;
-    if !is_judged || !is_newest {
-        return action.into();
+pub fn observe(case: &Case<'_>, mut decision: Decision) -> Decision {
+    if !decision.action.writes_nothing() || !is_judged_by_requests(case) {
+        return decision;
     }
-    let bake = case.rollout.bake_time.map_or(0, Span::seconds);
-    let arrival = (inputs.code()).map_or(Arrival::Files { bake }, |code| Arrival::Stamp { code });
-    let is_observed = inputs.timeline(&case.rollout, case.head).phase(arrival) == Phase::Observed;
-    let gates = with_implied(&case.rollout.gates, inputs);
+    let is_observed = is_observed(case);
+    let gates = with_implied(&case.rollout.gates, case.inputs);
     let followed = gates.iter().filter_map(|gate| Followed::of(case, gate));
     // Requests that keep failing are reported even after the observation period.
     let followed: Vec<_> = followed
         .filter(|gate| is_observed || gate.is_failing())
         .collect();
     if followed.is_empty() {
-        return action.into();
+        return decision;
     }
-    let verdict = followed.iter().find_map(Followed::verdict);
-    let remedy = match verdict {
+
+    let remedy = match followed.iter().find_map(Followed::verdict) {
         Some(verdict) => Some(case.act_on(verdict)),
         None => unexplained_failure(case).map(|kept| Action::Block(BlockReason::Kept(kept))),
     };
-    let is_content = matches!(action, Action::NoOp(NoOpReason::Current));
-    let remedy = remedy.filter(|remedy| is_content || !matches!(remedy, Action::Block(_)));
+    // A mere report must not hide why the sources do not reach the pods.
+    let is_up_to_date = matches!(decision.action, Action::NoOp(NoOpReason::Current));
+    if let Some(remedy) = remedy
+        && (is_up_to_date || !matches!(remedy, Action::Block(_)))
+    {
+        decision.overrule(Rule::RequestsFail, remedy);
+    }
     let due = followed.iter().filter(|gate| gate.next_check() == 0);
     let next_check = followed.iter().map(Followed::next_check).min();
-    Decision {
-        progress: Some(Progress {
-            gates_due: due.map(|due| due.gate.name.clone()).collect(),
-            recheck_after: next_check.map(|seconds| seconds.max(1)),
-            ..Progress::default()
-        }),
-        ..remedy.unwrap_or(action).into()
-    }
+    decision.progress = Some(Progress {
+        gates_due: due.map(|due| due.gate.name.clone()).collect(),
+        recheck_after: next_check.map(|seconds| seconds.max(1)),
+        ..Progress::default()
+    });
+    decision
+}
+
+/// Whether the published revision is a change that the results of the gates are about.
+fn is_judged_by_requests(case: &Case<'_>) -> bool {
+    let Case { head, inputs, .. } = case;
+    let is_change = head.previous_hash.is_some() && head.restored.is_none();
+    let is_chosen = inputs.control.force_promote == Some(head.revision);
+    // Once a later candidate has been tried, the results are about that candidate.
+    let is_newest = head.rollout_state.highest <= head.revision;
+    is_change && is_newest && !is_chosen && !inputs.is_held && !inputs.is_aside()
+}
+
+fn is_observed(case: &Case<'_>) -> bool {
+    let bake = case.rollout.bake_time.map_or(0, Span::seconds);
+    let arrival = match case.inputs.code() {
+        Some(code) => Arrival::Stamp { code },
+        None => Arrival::Files { bake },
+    };
+    let timeline = case.inputs.timeline(&case.rollout, case.head);
+    timeline.phase(arrival) == Phase::Observed
 }
 
 /// A comparison that has gone on since the bake time.

@@ -20,7 +20,7 @@ use crate::{
         },
         pods::{self, Exposure},
     },
-    observed::{Pod, ReplicaReport, health::Role},
+    observed::{Part, Pod, ReplicaReport},
 };
 
 /// The most successful starts that the published Secret records.
@@ -52,7 +52,7 @@ fn is_known(head: &Head, code: &str) -> bool {
 #[must_use]
 pub fn record_start(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     let inputs = context.inputs;
-    let (pod, code) = inputs.pods.iter().find_map(|pod| {
+    let (pod, code) = inputs.pods.followers().find_map(|pod| {
         let code = pod.health.code.as_deref()?;
         let one = with_files(pod, inputs.replicas.get(&pod.uid)?, head.revision)?;
         let has_started = pod.health.start.oldest_run >= Some(one.since) && one.works();
@@ -68,7 +68,7 @@ pub fn record_start(context: &DecisionInput<'_>, head: &Head) -> Option<Action> 
         secrets: desired.and_then(|desired| desired.secrets.clone()),
         start: pods::start_up([pod].into_iter())?,
     };
-    let in_use: BTreeSet<_> = (inputs.pods.iter())
+    let in_use: BTreeSet<_> = (inputs.pods.followers())
         .filter_map(|pod| pod.health.code.as_deref())
         .collect();
     let mut starts = head.rollout_state.health.starts.clone();
@@ -128,12 +128,16 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
         return Some(update(head, |state| state.health.fallbacks = Some(next)));
     }
     if next.pods.len() >= MAX_PODS {
-        let living: BTreeSet<_> = inputs.pods.iter().map(|pod| pod_id(&pod.uid)).collect();
+        let living: BTreeSet<_> = inputs
+            .pods
+            .followers()
+            .map(|pod| pod_id(&pod.uid))
+            .collect();
         next.pods.retain(|id, _| living.contains(id));
     }
     for (pod, report) in inputs.reporting() {
-        let follows_its_spec = !matches!(pod.health.role, Role::Ordinary | Role::Aside)
-            || head.rollout_state.holds(&pod.uid);
+        let follows_its_spec =
+            !matches!(pod.part, Part::Ordinary | Part::Aside) || head.rollout_state.holds(&pod.uid);
         if follows_its_spec || next.pods.is_empty() && pod.ready {
             continue;
         }
@@ -224,7 +228,7 @@ pub(super) fn suspicion(head: &Head, inputs: &RolloutInputs) -> Option<Verdict> 
         let own = all.pods.get(&pod_id(&pod.uid));
         own.is_some_and(|own| own.stage == FallbackStage::Started && !own.is_hold)
     };
-    let staying = || inputs.pods.iter().filter(|pod| !pod.terminating);
+    let staying = || inputs.pods.staying_followers();
     let first = staying().find(has_started)?;
     let mates = staying().filter(|pod| pod.health.workload == first.health.workload);
     (all.started > 1 || mates.count() == 1).then(|| {

@@ -9,8 +9,7 @@ use crate::{
         facts::{RolloutInputs, Times, Verdict, words::name_list},
         pods::Finding,
     },
-    observed::GateError,
-    observed::{Pod, health::Role},
+    observed::{GateError, Part, Pod},
 };
 
 const WITHOUT_PODS: &str =
@@ -140,13 +139,12 @@ impl Bake<'_> {
     fn precedes_new_pods(&self, at: Timestamp, inputs: &RolloutInputs) -> bool {
         let was_not_asked = |pod: &&Pod| {
             let first_ready = pod.health.start.ready;
-            pod.health.role == Role::New
-                && first_ready.is_none_or(|first| first.at > at.as_second())
+            pod.part == Part::New && first_ready.is_none_or(|first| first.at > at.as_second())
         };
         inputs
             .pods
-            .iter()
-            .any(|pod| pod.health.role == Role::Replaced)
+            .followers()
+            .any(|pod| pod.part == Part::Replaced)
             && self.pods.iter().all(was_not_asked)
     }
 

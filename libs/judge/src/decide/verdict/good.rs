@@ -15,7 +15,7 @@ use crate::{
             rejections::{rejections, within_deadline},
         },
     },
-    observed::{Log, Pod, ReplicaReport, health::Role},
+    observed::{Log, Part, Pod, ReplicaReport},
 };
 
 /// The most records of a successful start that the published Secret keeps.
@@ -55,11 +55,11 @@ pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     // While a release tries later content, its old pods are those that have run this revision. Its
     // new pods may have no files yet, because they vote on that content before they start.
     let precedes_release = !head.rollout_state.comes_with_release(&head.hash);
-    let is_asked = |pod: &Pod, report: &ReplicaReport| match pod.health.role {
+    let is_asked = |pod: &Pod, report: &ReplicaReport| match pod.part {
         _ if head.rollout_state.holds(&pod.uid) => false,
-        Role::Replaced => precedes_release,
-        Role::New if precedes_release => report.running_revision.is_some(),
-        role => role.judges(),
+        Part::Replaced => precedes_release,
+        Part::New if precedes_release => report.running_revision.is_some(),
+        _ => pod.rights().judges,
     };
     let following: Vec<_> = inputs
         .following()

@@ -20,8 +20,8 @@ const GROSS: f64 = 10.0;
 /// Adds the gates that a config's pods imply, unless the config has a gate of the same kind.
 #[must_use]
 pub fn with_implied<'g>(own: &'g [Gate], inputs: &RolloutInputs) -> Cow<'g, [Gate]> {
-    let pinned = inputs.staying_pinned().filter(|pod| pod.is_current);
-    let pods = inputs.pods.iter().chain(pinned.map(|of| &of.pod));
+    let row = inputs.pods.staying_fixed().filter(|pod| pod.is_current());
+    let pods = inputs.pods.followers().chain(row.map(|of| &of.pod));
     let offers: Vec<_> = pods
         .filter_map(|pod| pod.health.endpoints.as_deref())
         .collect();

@@ -155,11 +155,11 @@ impl<'a> Case<'a> {
     /// Whether some pods with fixed content work with the revision, and all that are down lack a
     /// node.
     fn lacks_only_nodes(&self) -> bool {
-        let staying = || self.inputs.staying_pinned();
-        let down = || staying().filter(|pinned| !pinned.pod.ready);
-        staying().any(|pinned| pinned.pod.ready && pinned.has(self.head))
+        let staying = || self.inputs.pods.staying_fixed();
+        let down = || staying().filter(|row| !row.pod.ready);
+        staying().any(|row| row.pod.ready && row.has(self.head))
             && down().next().is_some()
-            && down().all(|pinned| Stage::of(&pinned.pod) == Stage::Stranded)
+            && down().all(|row| Stage::of(&row.pod).lacks_node())
     }
 
     /// The verdict of grave failures in the observation period, or of a restart that cannot
@@ -216,7 +216,7 @@ impl<'a> Case<'a> {
     /// Grave failures count unless an operator that was away finds them long after the observation.
     fn grave_failure(&self, finding: &Finding<'_>) -> Option<Verdict> {
         let lately = self.inputs.now.as_second() - self.inputs.times.observation();
-        let is_recent = !self.inputs.pinned.is_empty() || finding.window().covers(lately);
+        let is_recent = self.inputs.pods.has_fixed() || finding.window().covers(lately);
         finding.blame().filter(|_| is_recent && finding.is_grave())
     }
 

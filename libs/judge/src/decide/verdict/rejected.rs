@@ -19,7 +19,7 @@ use crate::{
             Exposure, Finding, Victims,
             stage::{is_at_work, running_for},
         },
-        rejected_changes::{Comeback, RejectedChanges},
+        rejected_changes::{Comeback, Occasion, RejectedChanges},
     },
     observed::{Pod, ReplicaReport},
 };
@@ -184,7 +184,7 @@ impl Rollback<'_> {
     fn may_retry(&self, has_passed: bool, was_excused: bool) -> bool {
         let inputs = self.inputs;
         let has_serving_peer = |pod: &Pod| {
-            let mut others = inputs.staying_pinned().map(|pinned| &pinned.pod);
+            let mut others = inputs.pods.staying_fixed().map(|row| &row.pod);
             others.any(|other| is_at_work(other) && other.health.workload == pod.health.workload)
         };
         let deadline = self.rollout.progress_deadline().seconds().cast_signed();
@@ -201,7 +201,7 @@ impl Rollback<'_> {
         };
         let is_in_doubt = (has_passed || was_excused) && inputs.can_spare_a_pod() == Some(true);
         are_starts
-            && inputs.pods.is_empty()
+            && !inputs.pods.has_followers()
             && self.finding.has_failures()
             && failed().all(|pod| (is_in_doubt || has_serving_peer(pod)) && has_failed_soon(pod))
     }
@@ -215,7 +215,7 @@ impl Rollback<'_> {
         let exposed = self.finding.exposed().into_iter();
         let exposed = exposed.filter(|(pod, is_troubled)| *is_troubled || reloads(pod));
         let earlier = Victims::of(self.inputs).into_iter().flat_map(Victims::down);
-        let away = self.inputs.away.iter().filter(|pod| {
+        let away = self.inputs.pods.away().filter(|pod| {
             let report = self.inputs.replicas.get(&pod.uid);
             report.is_some_and(|report| report.hash.as_deref() == Some(hash))
         });
@@ -295,21 +295,21 @@ pub fn try_with_new_code(context: &DecisionInput<'_>, head: &Head) -> Option<Rol
     let current = workload.current().and_then(|version| version.hash());
     let has_that_content = desired.is_known_as(&rejected.hash, rejected.inputs.as_ref())
         && current.is_none_or(|current| *current == rejected.hash);
-    if !has_that_content || proofs::of_code(head, code).is_some() {
+    if !has_that_content {
         return None;
     }
+    let mut next = state.clone();
+    let comeback = Comeback::on(
+        Occasion::PodSpec(code),
+        ReturnReason::NewPodSpec,
+        context.inputs,
+    );
+    let has_returned = RejectedChanges::of(&mut next).bring_back(rejected, comeback);
     let inherited = proofs::with_any_code(head, good).map(|proof| Proof {
         code: code.clone(),
         ..proof.clone()
     });
-    let mut next = with_proof(state, inherited);
-    let comeback = Comeback {
-        reason: ReturnReason::NewPodSpec,
-        code: Some(code),
-        at: context.inputs.now,
-    };
-    let has_returned = RejectedChanges::of(&mut next).bring_back(rejected, comeback);
-    has_returned.then_some(next)
+    has_returned.then(|| with_proof(&next, inherited))
 }
 
 /// The record of the published content, if the content has returned from a rollback and has not

@@ -14,10 +14,10 @@ use quorate_crds::{FailedRelease, RollbackCause, RolloutState, WorkloadKind};
 use super::{Case, Obstacle, Remedy};
 use crate::decide::{
     delivery::{halt, rotation},
-    facts::{Action, PinnedPod, Times, Traits, Verdict, proofs},
+    facts::{Action, PodRow, Times, Traits, Verdict, proofs},
     pods::{self, Exposure, Row, Sides, Stage, stage::running_for},
 };
-use crate::observed::{Pod, health::Incident};
+use crate::observed::{Part, Pod, health::Incident};
 
 /// The most characters of the reason that the published Secret keeps.
 const MAX_REASON: usize = 600;
@@ -28,9 +28,9 @@ impl Case<'_> {
         let Some(workload) = &self.inputs.workload else {
             return false;
         };
-        let version_of = |pinned: &PinnedPod| pinned.version(workload);
-        let old = self.inputs.staying_pinned();
-        let serving = old.filter(|pinned| pinned.pod.ready && !pinned.has(self.head));
+        let version_of = |row: &PodRow| row.version(workload);
+        let old = self.inputs.pods.staying_fixed();
+        let serving = old.filter(|row| row.pod.ready && !row.has(self.head));
         let mut earlier = serving.filter_map(version_of).chain(workload.predecessor());
         // If no content has worked on a workload yet, there is nothing to roll back to, and only a
         // halt can stop its first change. So that change counts as a release if the workload is
@@ -216,13 +216,13 @@ impl Case<'_> {
         let is_new = is_other_code && proofs::of_code(head, code).is_none();
         // A release can follow the first pods so closely that they have no record of a successful
         // start yet. So a ready pod with an earlier pod spec also counts as a predecessor.
-        let serves_earlier_code = |pinned: &PinnedPod| {
-            pinned.pod.ready
-                && (pinned.hash.is_some() || self.inputs.protected.is_by_label)
-                && !pinned.has_current_code
+        let serves_earlier_code = |row: &PodRow| {
+            row.pod.ready
+                && (row.hash().is_some() || self.inputs.protected.is_by_label)
+                && !row.has_current_code()
         };
         let has_predecessor =
-            !state.proven.is_empty() || self.inputs.staying_pinned().any(serves_earlier_code);
+            !state.proven.is_empty() || self.inputs.pods.staying_fixed().any(serves_earlier_code);
         let is_due = is_wanted && is_new && has_predecessor;
         is_due.then(|| self.publish_again()).flatten()
     }
@@ -242,7 +242,7 @@ impl Case<'_> {
                 .or_else(|| self.tell(failure));
         }
         let mut new = pods::started(head, inputs);
-        new.retain(|exposure| Stage::of(exposure.pod) != Stage::Stranded);
+        new.retain(|exposure| !Stage::of(exposure.pod).lacks_node());
         // Kubelet may report the next crash late, and a crashing pod would look recovered. So a pod
         // must also run clearly longer than it did before its last crash.
         let has_recovered = |exposure: &Exposure<'_>| {
@@ -263,7 +263,7 @@ impl Case<'_> {
             |exposure: &Exposure<'_>| self.still_fails(exposure.pod, due, sides.needed);
         let is_known = sides.row != Row::Outage || sides.old.had_failed;
         let is_due = inputs.now.as_second() >= due
-            && (new.iter().any(still_fails) || !inputs.evicted.is_empty());
+            && (new.iter().any(still_fails) || inputs.pods.playing(Part::Evicted).next().is_some());
         self.tell(failure).filter(|_| is_known && is_due)
     }
 
@@ -309,7 +309,9 @@ impl Case<'_> {
             None => self.deadline(),
         };
         match Stage::of(pod) {
-            Stage::Ready | Stage::Resting | Stage::Stranded | Stage::Preparing => false,
+            Stage::Ready | Stage::Resting | Stage::Unscheduled | Stage::Lost | Stage::Preparing => {
+                false
+            }
             Stage::Unready | Stage::Uncreatable => true,
             Stage::Starting => has_crashed_again || running_for(pod) >= longest_start,
             Stage::Crashing => {

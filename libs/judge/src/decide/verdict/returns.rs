@@ -23,7 +23,7 @@ use crate::{
             self, Exposure, Finding, Stage, Starts, Victims,
             stage::{down_for, running_for},
         },
-        rejected_changes::{LAST_EXCUSE, is_secret, may_return},
+        rejected_changes::{LAST_EXCUSE, Occasion, is_secret, may_return},
     },
     observed::{GateState, Pod, Succession, health::Incident},
 };
@@ -78,8 +78,9 @@ pub fn is_open(head: &Head, times: Times, now: Timestamp) -> bool {
 pub fn awaits_take_back(rollback: &RolledBack, inputs: &RolloutInputs) -> bool {
     let is_fresh = inputs.seconds_since(rollback.at).cast_signed() < Times::GRACE;
     let has_failed_pod = inputs
-        .staying_pinned()
-        .any(|pinned| pinned.hash.as_ref() == Some(&rollback.hash) && !pinned.pod.ready);
+        .pods
+        .staying_fixed()
+        .any(|row| row.hash() == Some(&rollback.hash) && !row.pod.ready);
     inputs.workload.is_some() && is_fresh && has_failed_pod
 }
 
@@ -117,7 +118,8 @@ pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<ReturnReason> {
         let is_due = has_settled && offers::is_due(rejected, aftermath.old_content_fails(), inputs);
         return is_due.then_some(ReturnReason::Offer);
     }
-    let allows = |reason| may_return(&head.rollout_state, rollback, reason);
+    let occasion = Occasion::Evidence(inputs.times);
+    let allows = |reason| may_return(&head.rollout_state, rollback, reason, occasion);
     if allows(ReturnReason::ServerHasSecret) && aftermath.has_gone_before_its_server() {
         return (!awaits_take_back(rollback, inputs)).then_some(ReturnReason::ServerHasSecret);
     }
@@ -185,7 +187,7 @@ struct Aftermath<'a> {
 impl<'a> Aftermath<'a> {
     /// Whether all pods get their content by a restart, and none as new files.
     fn are_pinned(&self) -> bool {
-        self.case.inputs.pods.is_empty()
+        !self.case.inputs.pods.has_followers()
     }
 
     fn is_most(&self, count: usize) -> bool {
@@ -290,7 +292,9 @@ impl<'a> Aftermath<'a> {
             Stage::Uncreatable => true,
             Stage::Starting => incident.exit.is_none() || running_for(pod) >= self.starts.deadline,
             Stage::Unready => down_for(pod) >= Times::STILL_DOWN,
-            Stage::Ready | Stage::Resting | Stage::Stranded | Stage::Preparing => false,
+            Stage::Ready | Stage::Resting | Stage::Unscheduled | Stage::Lost | Stage::Preparing => {
+                false
+            }
         };
         // A crash in the second of the rollback may be the one that has caused it.
         let is_later =
@@ -303,7 +307,7 @@ impl<'a> Aftermath<'a> {
     fn may_excuse(&self) -> bool {
         let Case { head, inputs, .. } = self.case;
         let is_last = self.rejected.excuses >= LAST_EXCUSE - 1;
-        let is_down = self.are_pinned() && inputs.staying_pinned().all(|pinned| !pinned.pod.ready);
+        let is_down = self.are_pinned() && inputs.pods.staying_fixed().all(|row| !row.pod.ready);
         (!is_last || is_down) && replace::hindrance(head, inputs, self.starts.deadline).is_none()
     }
 
@@ -401,7 +405,7 @@ impl<'a> Aftermath<'a> {
     fn was_innocent(&self) -> bool {
         let inputs = self.case.inputs;
         let is_victim = |pod: &&Pod| Victims::of(inputs).is_some_and(|victims| victims.has(pod));
-        let victims: Vec<_> = inputs.pods.iter().filter(is_victim).collect();
+        let victims: Vec<_> = inputs.pods.followers().filter(is_victim).collect();
         let reloads_again = |pod: &&Pod| {
             let report = inputs.replicas.get(&pod.uid);
             pod.health.start.running_since < Some(self.since)
@@ -462,17 +466,17 @@ impl<'a> Aftermath<'a> {
     /// Whether a pod that still has the rejected content has become ready again by itself.
     fn has_recovered_with_it(&self) -> bool {
         let hash = Some(&self.rejected.rollback.hash);
-        let mut all = self.case.inputs.pinned.iter();
-        all.any(|pinned| {
+        let mut all = self.case.inputs.pods.fixed();
+        all.any(|row| {
             let exposure = Exposure {
-                pod: &pinned.pod,
+                pod: &row.pod,
                 since: 0,
             };
             let is_outage = |loss: &Incident| {
                 loss.until >= Some(self.since) && loss.exit.is_none() && exposure.is_overdue(loss)
             };
-            let has_recovered = pinned.pod.ready && exposure.incidents().any(is_outage);
-            pinned.hash.as_ref() == hash && has_recovered && pinned.pod.health.crashes() == 0
+            let has_recovered = row.pod.ready && exposure.incidents().any(is_outage);
+            row.hash() == hash && has_recovered && row.pod.health.crashes() == 0
         })
     }
 
@@ -484,12 +488,11 @@ impl<'a> Aftermath<'a> {
         let is_steady = |pod| Exposure { pod, since: 0 }.is_steady(Times::RECOVERY);
         let counts =
             |pod: &&Pod| !pod.terminating && unhealthy.is_none_or(|all| !all.has(&pod.uid));
-        let mut following = inputs.pods.iter().filter(counts);
-        let pinned = inputs.staying_pinned().map(|pinned| &pinned.pod);
+        let mut following = inputs.pods.followers().filter(counts);
+        let row = inputs.pods.staying_fixed().map(|row| &row.pod);
         // A pod that has no node is normally ignored. But a missing member may be all that its
         // peers can spare, and a try would end a second member. So members always count.
-        let mut placed =
-            pinned.filter(|pod| pod.health.is_member || Stage::of(pod) != Stage::Stranded);
+        let mut placed = row.filter(|pod| pod.health.is_member || !Stage::of(pod).lacks_node());
         !self.witnesses.is_empty()
             && following.all(|pod| is_steady(pod) && !pods::is_unhealthy(pod))
             && placed.all(|pod| is_steady(pod) || only_recycles(pod))

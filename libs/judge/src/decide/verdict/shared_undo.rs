@@ -78,7 +78,7 @@ pub fn skips_trial(
         let is_same_spec =
             |other: &&Pod| pod.health.code.is_some() && other.health.code == pod.health.code;
         is_older(pod)
-            || inputs.pods.iter().filter(is_same_spec).any(is_older)
+            || inputs.pods.followers().filter(is_same_spec).any(is_older)
             || proofs::starts(head, pod.health.code.as_deref())
                 .any(|known| known.revision <= revision)
     };
@@ -86,10 +86,6 @@ pub fn skips_trial(
         && !was_undone
         && is_its_undo
         && inputs.seconds_since(successor.time) <= LONGEST_ABSENCE
-        && inputs.pinned.is_empty()
-        && inputs
-            .pods
-            .iter()
-            .filter(|pod| !pod.terminating)
-            .all(has_run_it)
+        && !inputs.pods.has_fixed()
+        && inputs.pods.staying_followers().all(has_run_it)
 }

@@ -56,8 +56,12 @@ pub(super) fn describe(pod: &Pod) -> String {
             Some(exit) => format!("Crashing (exit code {})", exit.code),
             None => "Crashing".to_owned(),
         },
-        (Stage::Stranded, None) if !pod.health.start.is_unplaced => "Its node does not answer",
-        (Stage::Stranded | Stage::Preparing | Stage::Uncreatable, None) => "Pending",
+        (Stage::Unscheduled | Stage::Lost, None) if !pod.health.start.is_unplaced => {
+            "Its node does not answer"
+        }
+        (Stage::Unscheduled | Stage::Lost | Stage::Preparing | Stage::Uncreatable, None) => {
+            "Pending"
+        }
         (Stage::Resting, None) => "Restarting after its work",
         (Stage::Starting, None) => "Running, and not ready yet",
         (Stage::Unready, None) => "Not ready",

@@ -52,8 +52,7 @@ impl Wait<'_> {
     }
 
     fn pods(&self) -> impl Iterator<Item = &Pod> {
-        let pinned = self.inputs.pinned.iter().map(|pinned| &pinned.pod);
-        self.inputs.pods.iter().chain(pinned)
+        self.inputs.pods.taking_part()
     }
 
     /// The Unix second from which the wait is late.
@@ -100,7 +99,7 @@ fn progress_of(pod: &Pod) -> i64 {
 pub(super) fn awaiting(pod: &Pod) -> Advice {
     let name = pod.name.clone();
     match &pod.health.node {
-        Some(node) if Stage::of(pod) == Stage::Stranded => Advice::AwaitNode {
+        Some(node) if Stage::of(pod).lacks_node() => Advice::AwaitNode {
             pod: name,
             node: node.to_string(),
         },

@@ -9,8 +9,9 @@ use crate::observed::{
 impl Web {
     /// The pod of a Job is created. The name of its image is that of a pod spec.
     fn job(&mut self, name: &str, image: &str) -> &mut Self {
-        self.inputs.jobs.push(JobPod {
-            uid: format!("{name}-pod"),
+        let uid = format!("{name}-pod");
+        self.inputs.pods.row_of(&uid, &uid).job = Some(JobPod {
+            uid: uid.clone(),
             job: name.into(),
             job_name: name.into(),
             spec: name.trim_end_matches(char::is_numeric).into(),
@@ -25,8 +26,10 @@ impl Web {
         let now = self.now();
         let pod = self
             .inputs
-            .jobs
+            .pods
+            .rows
             .iter_mut()
+            .filter_map(|row| row.job.as_mut())
             .find(|pod| pod.job == name)
             .unwrap();
         (pod.state, pod.started_at, pod.files) = (state, Some(now), Some((revision, now)));

@@ -271,11 +271,12 @@ fn a_protected_restart_keeps_its_canary_and_its_halt_ends_the_trial() {
 fn the_first_pods_of_a_new_workload_start_on_the_change() {
     let starts_on_it = |age: i64| {
         let mut web = Web::new(&one_step());
-        web.write("new").inputs.starting = vec![PodTemplate {
+        let template = PodTemplate {
             workload: "green".into(),
             created_at: START - age,
             ..web.template("b1")
-        }];
+        };
+        web.write("new").add_starting(template);
         let green = &web.after(0).head.rollout_state.health.releases["green"];
         green.current.starts_on.is_some()
     };
@@ -302,10 +303,11 @@ fn a_member_of_a_scale_up_starts_on_the_change() {
     let newcomer = |replaces_a_pod: bool| {
         let mut web = Web::new(&two_steps());
         web.inputs.has_lost_pods = replaces_a_pod;
-        web.write("new").inputs.starting = vec![PodTemplate {
+        let template = PodTemplate {
             kind: Some("statefulset"),
             ..web.template("a3")
-        }];
+        };
+        web.write("new").add_starting(template);
         assert_eq!(web.after(3).canaries().len(), 1, "an older member judges");
         let active = web.head.rollout_state.rollout.as_ref().unwrap();
         active.selects("a3", Timestamp::UNIX_EPOCH)
@@ -316,15 +318,16 @@ fn a_member_of_a_scale_up_starts_on_the_change() {
 #[test]
 fn a_digest_without_probes_is_no_other_pod_spec() {
     let mut web = Web::new(&two_steps());
-    for pod in &mut web.inputs.pods {
+    for pod in web.inputs.pods.taking_part_mut() {
         pod.health.template.as_mut().unwrap().spec += "-probes";
     }
     let before = web.head.clone();
     assert_eq!(web.after(1).head, before, "an upgrade writes nothing");
-    web.write("new").inputs.starting = vec![PodTemplate {
+    let template = PodTemplate {
         spec: "a-probes".into(),
         ..web.template("ar1")
-    }];
+    };
+    web.write("new").add_starting(template);
     assert!(web.after(0).admits("ar1") && !web.starts_on("new"));
 }
 

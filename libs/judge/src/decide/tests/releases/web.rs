@@ -128,7 +128,7 @@ impl Web {
     pub fn after(&mut self, seconds: i64) -> &mut Self {
         let now = self.now() + seconds;
         self.inputs.now = time(now);
-        for pod in &mut self.inputs.pods {
+        for pod in self.inputs.pods.taking_part_mut() {
             pod.health.listed_at = now;
         }
         assert!(
@@ -168,8 +168,13 @@ impl Web {
     /// A pod is created, and has no files yet.
     pub fn create(&mut self, name: &str) -> &mut Self {
         let template = self.template(name);
-        self.inputs.starting.push(template);
+        self.add_starting(template);
         self.after(0)
+    }
+
+    pub fn add_starting(&mut self, template: PodTemplate) {
+        let row = self.inputs.pods.row_of(&template.pod, &template.name);
+        row.starts_from = Some(template);
     }
 
     /// Its application starts on this revision.
@@ -186,12 +191,12 @@ impl Web {
         };
         health.probes.recovery = 1;
         (health.start.running_since, health.start.oldest_run) = (Some(now), Some(now));
-        self.inputs.starting.retain(|pod| pod.pod != name);
-        self.inputs.pods.push(Pod {
+        self.inputs.pods.add_follower(Pod {
             uid: name.into(),
             name: name.into(),
             ready: false,
             terminating: false,
+            part: crate::observed::Part::Ordinary,
             placement: Placement::default(),
             health,
         });
@@ -234,7 +239,7 @@ impl Web {
     pub fn pod(&mut self, name: &str) -> &mut Pod {
         self.inputs
             .pods
-            .iter_mut()
+            .taking_part_mut()
             .find(|pod| pod.name == name)
             .unwrap()
     }
@@ -305,15 +310,14 @@ impl Web {
     }
 
     pub fn probes(&self) -> Vec<&str> {
-        let names = self.inputs.pods.iter().map(|pod| pod.name.as_str());
+        let names = self.inputs.pods.followers().map(|pod| pod.name.as_str());
         names
             .filter(|name| self.release().is_probe(&pod_id(name)))
             .collect()
     }
 
     pub fn delete(&mut self, name: &str) -> &mut Self {
-        self.inputs.pods.retain(|pod| pod.name != name);
-        self.inputs.starting.retain(|pod| pod.pod != name);
+        self.inputs.pods.rows.retain(|row| row.pod.name != name);
         self.inputs.replicas.remove(name);
         self
     }
@@ -346,7 +350,7 @@ impl Web {
         };
         self.inputs
             .pods
-            .iter()
+            .followers()
             .map(|pod| pod.name.as_str())
             .filter(is_chosen)
             .collect()

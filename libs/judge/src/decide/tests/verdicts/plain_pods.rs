@@ -30,7 +30,7 @@ const OUTAGE: RestartCost = RestartCost::Outage("one pod");
 
 fn plain_pod() -> Pod {
     let shop = Shop::new(Surge, 1).with(&[PLAIN]);
-    shop.inputs().pinned.remove(0).pod
+    shop.inputs().pods.rows.remove(0).pod
 }
 
 fn sources(content: &str, changed_at: i64) -> PlainPods {
@@ -132,7 +132,8 @@ fn morning_after(shop: &Shop, read: &str, earlier: Earlier<'_>) -> Plan {
     let mut known = sources(&bundle(read).hash(), 0);
     known.is_change_withheld = bundle(read).hash() != shop.head.hash;
     for pinned in inputs
-        .pinned
+        .pods
+        .rows
         .iter_mut()
         .filter(|pinned| plain::is_plain(&pinned.pod))
     {
@@ -143,7 +144,9 @@ fn morning_after(shop: &Shop, read: &str, earlier: Earlier<'_>) -> Plan {
                 hash: hash.clone(),
             },
         );
-        (pinned.hash, pinned.has_current_code) = (hash.clone(), pinned.is_current);
+        if let facts::Runs::Fixed(content) = &mut pinned.runs {
+            (content.hash, content.has_current_code) = (hash.clone(), content.is_current);
+        }
     }
     inputs.protected.plain = Arc::new(known);
     let facts = Restart {
@@ -294,7 +297,10 @@ fn a_pod_between_a_take_back_and_its_correction_is_outdated() {
                 hash: None,
             },
         );
-        (inputs.pinned[0].hash, inputs.protected.plain) = (None, Arc::new(known));
+        if let facts::Runs::Fixed(content) = &mut inputs.pods.rows[0].runs {
+            content.hash = None;
+        }
+        inputs.protected.plain = Arc::new(known);
         Strays::of(&shop.head, &inputs).run_other_content()
     };
     assert!(is_outdated(950) && !is_outdated(850));

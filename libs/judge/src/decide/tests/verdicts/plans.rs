@@ -38,7 +38,7 @@ fn a_plan_has_the_wait_and_the_pods_to_end() {
         let mut shop = failing_a_gate("image-b").after(100).with(pods);
         shop.workload.batch.min_available = min_available;
         shop.workload.state.desired = min_available + 1;
-        shop.facts.shut_out = vec![shop.inputs().pinned[0].pod.clone(); 2];
+        shop.shut_out = vec![shop.inputs().pods.rows[0].pod.clone(); 2];
         shop.step()
     };
     let crashed = |ready_for| {

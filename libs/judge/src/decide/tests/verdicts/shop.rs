@@ -11,7 +11,7 @@ use super::super::*;
 use crate::{
     decide::{
         delivery::replace::{Peers, Replacement},
-        facts::{PinnedPod, ProtectedFacts},
+        facts::{FixedContent, PodRow, PodTable, ProtectedFacts, Runs},
     },
     observed::{
         Availability, Deployer, GateState, HeadSnapshot, ObservedWorkload, Succession, Template,
@@ -64,6 +64,8 @@ pub struct Shop {
     pub pods_have_earlier_code: bool,
     pub gates: BTreeMap<String, GateState>,
     pub facts: ProtectedFacts,
+    /// The further pods that a halt keeps from running.
+    pub shut_out: Vec<Pod>,
     /// Changes the health of each pod.
     pub amend: fn(&mut PodHealth),
 }
@@ -126,6 +128,7 @@ impl Shop {
             pods_have_earlier_code: false,
             gates: BTreeMap::new(),
             facts: ProtectedFacts::default(),
+            shut_out: Vec::new(),
             amend: |_| {},
         };
         shop.prove("old", 0);
@@ -283,7 +286,7 @@ impl Shop {
             self.workload.state.succession,
             Succession::Ordered | Succession::Parallel
         );
-        let pinned = |(ordinal, (content, doing)): (i64, &(&str, Doing))| {
+        let row = |(ordinal, (content, doing)): (i64, &(&str, Doing))| {
             let mut health = health(*doing, self.now);
             health.is_member = is_member;
             (self.amend)(&mut health);
@@ -297,8 +300,10 @@ impl Shop {
                     .map(|rotation| rotation.at);
             }
             let hash = bundle(content).hash();
-            PinnedPod {
-                pod: Pod {
+            let is_current = hash == self.head.hash;
+            PodRow::new(
+                Pod {
+                    part: crate::observed::Part::Ordinary,
                     uid: format!("web-{ordinal}"),
                     name: format!("web-{ordinal}"),
                     ready: matches!(doing, Doing::Serving(_) | Doing::Recovered(_)),
@@ -306,15 +311,19 @@ impl Shop {
                     placement: Placement::default(),
                     health,
                 },
-                is_current: hash == self.head.hash,
-                hash: Some(hash),
-                has_current_code: !self.pods_have_earlier_code && admitted != "earlier",
-            }
+                Runs::Fixed(FixedContent {
+                    is_current,
+                    hash: Some(hash),
+                    has_current_code: !self.pods_have_earlier_code && admitted != "earlier",
+                }),
+            )
         };
         let ordinals = self.workload.state.first_ordinal..;
         let mut inputs = RolloutInputs {
             protected: self.facts.clone(),
-            pinned: ordinals.zip(&self.pods).map(pinned).collect(),
+            pods: PodTable {
+                rows: ordinals.zip(&self.pods).map(row).collect(),
+            },
             workload: Some(Arc::new(self.workload.clone())),
             control: self.control,
             has_waiting_tool: self.has_waiting_tool,
@@ -322,8 +331,11 @@ impl Shop {
             now: time(self.now),
             ..inputs()
         };
-        pods::usual_exits::excuse(&mut inputs, &rollout_of(&self.spec), &self.head);
-        pods::standbys::set_aside(&mut inputs, self.head.rollout_state.health.standbys);
+        for mut pod in self.shut_out.clone() {
+            pod.health.origin.as_mut().unwrap().is_shut_off = true;
+            inputs.pods.rows.push(PodRow::new(pod, Runs::Nothing));
+        }
+        interpret(&mut inputs, &self.spec, Some(&self.head));
         inputs
     }
 
@@ -423,11 +435,11 @@ impl Shop {
             head: &self.head,
             starts: pods::starts(&rollout_of(&self.spec), &self.head, &inputs),
             peers: Peers {
-                pods: inputs.pinned.iter().map(|pinned| &pinned.pod).collect(),
+                pods: inputs.pods.fixed().map(|pinned| &pinned.pod).collect(),
                 desired: Some(self.workload.state.desired),
             },
         };
-        let outdated = inputs.pinned.iter().filter(|pinned| !pinned.is_current);
+        let outdated = inputs.pods.fixed().filter(|pinned| !pinned.is_current());
         let stuck = if has_pin {
             replacement.stuck_with_pin(&outdated.collect::<Vec<_>>())
         } else {

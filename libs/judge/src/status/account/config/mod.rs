@@ -176,7 +176,7 @@ impl Facts<'_> {
             (self.head()).map(|head| head.decided_at.as_second() + i64::from(head.report_window));
         let bake_ends_at = progress.and_then(|progress| progress.bake_ends_at);
         let reader = match progress {
-            Some(progress) => (self.inputs.pods.iter())
+            Some(progress) => (self.inputs.pods.followers())
                 .find(|pod| progress.awaited_pod.as_ref() == Some(&pod.name)),
             None if reading.about == About::Current => readers.first_behind(),
             None => None,

@@ -5,7 +5,7 @@ use quorate_crds::{PodGroup, PodVersion, Refuser, ReplicaState, Witness, Workloa
 use super::{About, Facts, Reading};
 use crate::{
     decide::facts::{RolloutInputs, words::name_list},
-    observed::{Pod, ReplicaReport, health::Role},
+    observed::{Part, Pod, ReplicaReport},
     status::account::pods::{describe, grouped},
 };
 
@@ -28,26 +28,22 @@ pub(super) struct Readers<'a> {
 impl<'a> Readers<'a> {
     pub fn of(facts: &'a Facts<'a>) -> Self {
         let inputs = facts.inputs;
-        let following = inputs
-            .pods
-            .iter()
-            .filter(|pod| !pod.terminating)
-            .map(|pod| {
-                let report = inputs.replicas.get(&pod.uid);
-                let revision = match report {
-                    Some(report) => report.reload.revision.or(report.running_revision),
-                    None => inputs.notified_revisions.get(&pod.uid).copied(),
-                };
-                let hash = revision.and_then(|revision| hash_of(facts, revision));
-                Reader { pod, report, hash }
-            });
+        let following = inputs.pods.staying_followers().map(|pod| {
+            let report = inputs.replicas.get(&pod.uid);
+            let revision = match report {
+                Some(report) => report.reload.revision.or(report.running_revision),
+                None => inputs.notified_revisions.get(&pod.uid).copied(),
+            };
+            let hash = revision.and_then(|revision| hash_of(facts, revision));
+            Reader { pod, report, hash }
+        });
         let (mut all, strangers): (Vec<_>, _) = following.partition(|reader| {
             reader.report.is_some() || reader.hash.is_some() || reader.pod.health.has_sidecar
         });
-        all.extend(inputs.staying_pinned().map(|pinned| Reader {
-            pod: &pinned.pod,
+        all.extend(inputs.pods.staying_fixed().map(|row| Reader {
+            pod: &row.pod,
             report: None,
-            hash: pinned.hash.as_ref(),
+            hash: row.hash(),
         }));
         Self {
             facts,
@@ -74,7 +70,7 @@ impl<'a> Readers<'a> {
         let is_excused = |pod: &Pod| {
             let is_held =
                 (self.facts.head()).is_some_and(|head| head.rollout_state.holds(&pod.uid));
-            pod.health.role == Role::Replaced || is_held && pod.health.role != Role::Unsuited
+            pod.part == Part::Replaced || is_held && pod.part != Part::Unsuited
         };
         let expected = self
             .all
@@ -105,8 +101,7 @@ impl<'a> Readers<'a> {
         let Some(release) = head.rollout_state.health.releases.get(&template.workload) else {
             return false;
         };
-        let is_open =
-            release.since.is_some() || matches!(pod.health.role, Role::New | Role::Unsuited);
+        let is_open = release.since.is_some() || matches!(pod.part, Part::New | Part::Unsuited);
         is_open && release.current.has(&template.hash)
     }
 
@@ -143,14 +138,13 @@ impl<'a> Readers<'a> {
 
     /// Names the pods that wait because `spec.access` leaves them out.
     pub fn without_access(&self) -> Option<String> {
-        let pods = &self.facts.inputs.without_access;
-        let (first, names) = (pods.first()?, pods.iter().map(|pod| pod.name.as_str()));
-        let names = name_list(names);
-        Some(match &first.remedy {
-            Some(remedy) => format!(
-                "pods wait for their first files: {names}; for {}, {remedy}",
-                first.name
-            ),
+        let pods = self.facts.inputs.pods.without_access();
+        let (first, wait) = pods.first()?;
+        let names = name_list(pods.iter().map(|(name, _)| *name));
+        Some(match &wait.remedy {
+            Some(remedy) => {
+                format!("pods wait for their first files: {names}; for {first}, {remedy}")
+            }
             None => format!("pods have got access, and start within a minute: {names}"),
         })
     }

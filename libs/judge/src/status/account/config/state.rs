@@ -199,7 +199,7 @@ impl Pods<'_> {
     fn still_down(&self) -> Option<Reading> {
         let has_failed = self.facts.previous?.state == State::Failing;
         let cause = "no pod has become ready since the last failure";
-        let is_explained = !self.facts.inputs.without_access.is_empty();
+        let is_explained = !self.facts.inputs.pods.without_access().is_empty();
         (has_failed && self.has_no_ready_pod() && !is_explained)
             .then(|| Reading::new(State::Failing, About::Pods, cause, self.inspection()))
     }
@@ -223,7 +223,7 @@ impl Pods<'_> {
         let mut restarts = facts.delivery.delivery.restarts.iter();
         let awaits_person = restarts.any(|restart| restart.state == RestartState::Paused);
         let has_older_pins = facts.delivery.delivery.restarts.is_empty()
-            && (facts.inputs.staying_pinned()).any(|pinned| !pinned.has(self.head));
+            && (facts.inputs.pods.staying_fixed()).any(|row| !row.has(self.head));
         let waiting = |cause: &str, advice| Reading::new(on_its_way, About::Current, cause, advice);
         match (open, self.readers.first_stuck()) {
             (Some((Reason::RestartFailed, cause)), _) => {
@@ -240,8 +240,8 @@ impl Pods<'_> {
                     .quoting(Some(format!("{} lacks them", pod.name)))
             }
             (None, None) if let Some(cause) = self.readers.without_access() => {
-                let mut pods = facts.inputs.without_access.iter();
-                let lacks_access = pods.any(|pod| pod.remedy.is_some());
+                let mut pods = facts.inputs.pods.without_access().into_iter();
+                let lacks_access = pods.any(|(_, wait)| wait.remedy.is_some());
                 waiting(&cause, lacks_access.then_some(Advice::GrantAccess))
             }
             _ if self.readers.are_up_to_date() => Reading::plain(State::Stable, About::Current),

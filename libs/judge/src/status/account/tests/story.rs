@@ -170,7 +170,7 @@ impl Story {
         };
         let (head, mut inputs, restart) = (&self.shop.head, self.shop.inputs(), self.restart());
         for origin in
-            (inputs.pinned.iter_mut()).filter_map(|pinned| pinned.pod.health.origin.as_mut())
+            (inputs.pods.rows.iter_mut()).filter_map(|pinned| pinned.pod.health.origin.as_mut())
         {
             origin.copies = Some("suffix".into());
         }

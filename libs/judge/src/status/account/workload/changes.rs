@@ -168,7 +168,7 @@ impl<'a> Changes<'a> {
         }
         let has_pods = |version: &TemplateVersion| {
             let mut origins =
-                (inputs.staying_pinned()).filter_map(|pinned| pinned.pod.health.origin.as_deref());
+                (inputs.pods.staying_fixed()).filter_map(|row| row.pod.health.origin.as_deref());
             origins.any(|origin| {
                 workload
                     .version_of(origin)

@@ -14,21 +14,21 @@ use crate::{
 /// Replaces the reading if the workload's rolling update stands still behind a lost node.
 pub(super) fn explain(facts: &Facts<'_>, reading: Reading) -> Reading {
     let (inputs, kind) = (facts.inputs, facts.workload.reference.kind);
-    let all = || inputs.pinned.iter();
-    let lost = all().filter(|pinned| pinned.pod.health.lost_at.is_some());
-    let lost = lost.min_by_key(|pinned| &pinned.pod.name);
+    let all = || inputs.pods.fixed();
+    let lost = all().filter(|row| row.pod.health.lost_at.is_some());
+    let lost = lost.min_by_key(|row| &row.pod.name);
     let Some((pod, node)) = lost.and_then(|of| Some((&of.pod, of.pod.health.node.as_ref()?)))
     else {
         return reading;
     };
-    let reachable = || all().filter(|pinned| pinned.pod.health.lost_at.is_none());
-    let is_at_rest = reachable().all(|pinned| {
-        let health = &pinned.pod.health;
-        pinned.pod.ready
-            && !pinned.pod.terminating
+    let reachable = || all().filter(|row| row.pod.health.lost_at.is_none());
+    let is_at_rest = reachable().all(|row| {
+        let health = &row.pod.health;
+        row.pod.ready
+            && !row.pod.terminating
             && health.listed_at - health.changed_at.max(health.created_at) >= Times::GRACE
     });
-    let lacks_template = all().any(|pinned| !pinned.is_current);
+    let lacks_template = all().any(|row| !row.is_current());
     let waits_for_pods = matches!(kind, WorkloadKind::StatefulSet | WorkloadKind::DaemonSet)
         && !facts.workload.state.is_paused;
     let is_about_rollout = matches!(reading.about, About::Current | About::Pods)

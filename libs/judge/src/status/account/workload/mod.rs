@@ -31,7 +31,7 @@ use crate::{
     decide::{
         ApplyOutcome,
         delivery::rotation::ServingPods,
-        facts::{PinnedPod, RolloutInputs, rollout_of},
+        facts::{PodRow, RolloutInputs, rollout_of},
         pods::{Row, Sides, starts, working_times},
         sources::Hold,
     },
@@ -90,11 +90,10 @@ impl Facts<'_> {
         }
         let is_return = subject.is_some_and(|change| is_return(change, &history));
         // A return brings the old version back, so the pods that have this change count as old.
-        let version =
-            |pinned: &PinnedPod| match (pods::has_change(self, &reading, pinned), is_return) {
-                (true, false) | (false, true) => PodVersion::New,
-                _ => PodVersion::Old,
-            };
+        let version = |row: &PodRow| match (pods::has_change(self, &reading, row), is_return) {
+            (true, false) | (false, true) => PodVersion::New,
+            _ => PodVersion::Old,
+        };
         let pods = pods::groups(self.inputs, version);
         let builder = Builder {
             config: self.config,

@@ -7,7 +7,7 @@ use quorate_crds::{Account, ChangeOutcome, ChangedSource, WorkloadChange, Worklo
 
 use super::{Facts, plain_pods, pods, state};
 use crate::{
-    decide::facts::{PinnedPod, words::name_list},
+    decide::facts::{PodRow, words::name_list},
     status::{
         LackingSource,
         account::{About, MAX_TEXT_BYTES, Reading},
@@ -90,15 +90,14 @@ fn without_rotated_secrets(facts: &Facts<'_>) -> Option<String> {
 
 fn without_copies(facts: &Facts<'_>) -> Option<String> {
     let is_protected = facts.workload.template.stamp.is_some() && !facts.inputs.is_aside();
-    let plain = (facts.inputs.staying_pinned()).filter(|pinned| {
-        is_protected && (pinned.is_current || pinned.was_refused()) && !pinned.has_copies()
-    });
-    let cause = if facts.inputs.staying_pinned().any(PinnedPod::was_refused) {
+    let plain = (facts.inputs.pods.staying_fixed())
+        .filter(|row| is_protected && (row.is_current() || row.was_refused()) && !row.has_copies());
+    let cause = if facts.inputs.pods.staying_fixed().any(PodRow::was_refused) {
         ", which the API server has refused"
     } else {
         ""
     };
-    let names = name_list(plain.map(|pinned| pinned.pod.name.as_str()));
+    let names = name_list(plain.map(|row| row.pod.name.as_str()));
     (!names.is_empty()).then(|| {
         format!(
             "these pods got no copies{cause}, so they are not protected until they are replaced: \

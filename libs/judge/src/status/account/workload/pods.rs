@@ -6,12 +6,12 @@ use super::Facts;
 use crate::{
     decide::{
         delivery::strays::{Evidence, Strays},
-        facts::{PinnedPod, RolloutInputs, Times, proofs},
+        facts::{PodRow, RolloutInputs, Times, proofs},
         pods::{Stage, started},
         sources::Hold,
     },
     observed::{
-        Pod,
+        Part, Pod,
         health::{Awaited, Waits},
     },
     status::{
@@ -24,16 +24,16 @@ use crate::{
 };
 
 /// Whether a pod has the change that the state is about.
-pub(super) fn has_change(facts: &Facts<'_>, reading: &Reading, pinned: &PinnedPod) -> bool {
+pub(super) fn has_change(facts: &Facts<'_>, reading: &Reading, row: &PodRow) -> bool {
     let head = facts.head;
-    let is_stray = Strays::of(head, facts.inputs).evidence(pinned) == Some(Evidence::Started);
+    let is_stray = Strays::of(head, facts.inputs).evidence(row) == Some(Evidence::Started);
     match reading.about {
         About::Rejected | About::Lacking if is_stray => true,
         About::Rejected => {
             let rollback = head.rollout_state.rolled_back.as_ref();
             let failed = rollback.and_then(|rollback| facts.log.get(&rollback.revision));
             let hash = failed.map(|entry| &entry.hash);
-            pinned.hash.is_some() && pinned.hash.as_ref() == hash.or(rollback.map(|of| &of.hash))
+            row.hash().is_some() && row.hash() == hash.or(rollback.map(|of| &of.hash))
         }
         // A release may have brought the held change, or may need it. So the pods of a new pod spec
         // count as having the change.
@@ -42,19 +42,19 @@ pub(super) fn has_change(facts: &Facts<'_>, reading: &Reading, pinned: &PinnedPo
             let awaits_restart = facts
                 .lacking()
                 .any(|lacking| lacking.hold == Some(Hold::NoWayBack));
-            pinned.is_current && is_new_pod_spec && !awaits_restart
+            row.is_current() && is_new_pod_spec && !awaits_restart
         }
         // The content of a pod without copies is not known, so only its template counts.
         About::Current | About::Tried | About::Pods
-            if !facts.is_baking() && pinned.hash.is_none() =>
+            if !facts.is_baking() && row.hash().is_none() =>
         {
-            pinned.is_current
+            row.is_current()
         }
         About::Current | About::Tried | About::Pods => {
             // The sources may have changed again since a pod of the new pod spec was created.
-            let mut all = facts.inputs.staying_pinned();
-            let is_release = all.any(|other| !other.has_current_code);
-            (pinned.is_current && pinned.has(head)) || (is_release && pinned.has_current_code)
+            let mut all = facts.inputs.pods.staying_fixed();
+            let is_release = all.any(|other| !other.has_current_code());
+            (row.is_current() && row.has(head)) || (is_release && row.has_current_code())
         }
     }
 }
@@ -62,20 +62,17 @@ pub(super) fn has_change(facts: &Facts<'_>, reading: &Reading, pinned: &PinnedPo
 /// Groups the pods of a workload that stay.
 pub(super) fn groups(
     inputs: &RolloutInputs,
-    version: impl Fn(&PinnedPod) -> PodVersion,
+    version: impl Fn(&PodRow) -> PodVersion,
 ) -> Vec<PodGroup> {
-    let running = (inputs.staying_pinned())
-        .map(|pinned| (&pinned.pod, version(pinned), describe(&pinned.pod)));
-    let standbys = (inputs.protected.standbys.iter()).map(|pinned| {
+    let running =
+        (inputs.pods.staying_fixed()).map(|row| (&row.pod, version(row), describe(&row.pod)));
+    let standbys = inputs
+        .pods
+        .playing(Part::Standby)
+        .map(|row| (&row.pod, version(row), "Not ready (a standby)".to_owned()));
+    let shut_out = inputs.pods.playing(Part::ShutOut).map(|row| {
         (
-            &pinned.pod,
-            version(pinned),
-            "Not ready (a standby)".to_owned(),
-        )
-    });
-    let shut_out = (inputs.protected.shut_out.iter()).map(|pod| {
-        (
-            pod,
+            &row.pod,
             PodVersion::New,
             "Kept from starting by the halt".to_owned(),
         )
@@ -122,8 +119,8 @@ pub(super) fn serving(groups: &[PodGroup], desired: usize, reading: &Reading) ->
 /// A pod of the present template that cannot start, with the reason. Every pod waits for a moment
 /// while its containers are created, so that wait counts only once it has lasted.
 pub(super) fn waiting(inputs: &RolloutInputs) -> Option<(&Pod, &Waits)> {
-    let current = inputs.staying_pinned().filter(|pinned| pinned.is_current);
-    let waiting = current.filter_map(|PinnedPod { pod, .. }| {
+    let current = inputs.pods.staying_fixed().filter(|row| row.is_current());
+    let waiting = current.filter_map(|PodRow { pod, .. }| {
         let waits = pod.health.waits.as_deref()?;
         let age = pod.health.listed_at - pod.health.created_at;
         (waits.what != Awaited::Creation || age >= Times::SHORTEST_START).then_some((pod, waits))
@@ -134,35 +131,37 @@ pub(super) fn waiting(inputs: &RolloutInputs) -> Option<(&Pod, &Waits)> {
 /// Whether at least half of the wanted pods serve. Without a probe, a pod that keeps crashing is
 /// ready after each start, so a pod with two recent crashes does not count.
 pub(super) fn half_serve(facts: &Facts<'_>) -> bool {
-    let serves = |pinned: &&PinnedPod| {
-        let health = &pinned.pod.health;
+    let serves = |row: &&PodRow| {
+        let health = &row.pod.health;
         let recent = health
             .ends()
             .filter(|end| end.is_crash() && health.listed_at - end.seen_at < Times::LOOKBACK);
-        pinned.pod.ready && recent.count() < 2
+        row.pod.ready && recent.count() < 2
     };
-    facts.inputs.staying_pinned().filter(serves).count() * 2 >= facts.workload.state.desired
+    facts.inputs.pods.staying_fixed().filter(serves).count() * 2 >= facts.workload.state.desired
 }
 
 /// The pod to look at first.
 pub(super) fn most_troubled(inputs: &RolloutInputs) -> Option<&Pod> {
-    let all = inputs.staying_pinned();
-    let troubled = all.filter(|PinnedPod { pod, .. }| !pod.ready || pod.health.crashes() > 0);
+    let all = inputs.pods.staying_fixed();
+    let troubled = all.filter(|PodRow { pod, .. }| !pod.ready || pod.health.crashes() > 0);
     // Pods are ordered by name, so that the status keeps naming the same pod while several pods
     // crash in turn.
-    let first = troubled.min_by_key(
-        |PinnedPod {
-             pod, is_current, ..
-         }| (!is_current, pod.health.crashes() == 0, &pod.name),
-    );
-    first.map(|pinned| &pinned.pod)
+    let first = troubled.min_by_key(|row| {
+        (
+            !row.is_current(),
+            row.pod.health.crashes() == 0,
+            &row.pod.name,
+        )
+    });
+    first.map(|row| &row.pod)
 }
 
 /// Whether a pod fails that is like the pods which the workload would create now.
 pub(super) fn has_unready_successor(facts: &Facts<'_>) -> bool {
-    let mut unready = (facts.inputs.staying_pinned()).filter(|pinned| !pinned.pod.ready);
-    unready.any(|pinned| {
-        pinned.has_current_code && (pinned.has(facts.head) || pinned.pod.health.waits.is_some())
+    let mut unready = (facts.inputs.pods.staying_fixed()).filter(|row| !row.pod.ready);
+    unready.any(|row| {
+        row.has_current_code() && (row.has(facts.head) || row.pod.health.waits.is_some())
     })
 }
 

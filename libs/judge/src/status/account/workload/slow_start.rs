@@ -6,7 +6,7 @@ use quorate_crds::WorkloadState as State;
 use super::Facts;
 use crate::{
     decide::{
-        facts::{PinnedPod, rollout_of},
+        facts::{PodRow, rollout_of},
         pods::{Stage, stage::running_for, starts},
     },
     status::account::{Advice, Reading},
@@ -16,14 +16,14 @@ use crate::{
 pub(super) fn explain(facts: &Facts<'_>, reading: Reading) -> Reading {
     let rollout = rollout_of(&facts.config.spec);
     let starts = starts(&rollout, facts.head, facts.inputs);
-    let is_slow = |PinnedPod { pod, .. }: &&PinnedPod| {
+    let is_slow = |PodRow { pod, .. }: &&PodRow| {
         Stage::of(pod) == Stage::Starting
             && (starts.expected(pod)..starts.deadline).contains(&running_for(pod))
     };
-    let Some(slow) = facts.inputs.staying_pinned().find(is_slow) else {
+    let Some(slow) = facts.inputs.pods.staying_fixed().find(is_slow) else {
         return reading;
     };
-    let is_tried = slow.is_current && reading.state == State::Trying && reading.advice.is_none();
+    let is_tried = slow.is_current() && reading.state == State::Trying && reading.advice.is_none();
     let (name, deadline) = (slow.pod.name.clone(), rollout.progress_deadline());
     let patience = format!("and gets {deadline} because it may be recovering its data");
     if is_tried && !starts.are_surplus {
@@ -41,10 +41,10 @@ pub(super) fn explain(facts: &Facts<'_>, reading: Reading) -> Reading {
 /// Whether a slow member keeps its own successor from starting, because a StatefulSet replaces no
 /// member that is unready. While other members are unready too, the slow member may be waiting for
 /// its quorum, or its successor may fail like them. So it counts only if all others are ready.
-fn blocks_its_successor(facts: &Facts<'_>, slow: &PinnedPod) -> bool {
-    let mut all = facts.inputs.staying_pinned();
+fn blocks_its_successor(facts: &Facts<'_>, slow: &PodRow) -> bool {
+    let mut all = facts.inputs.pods.staying_fixed();
     slow.pod.health.is_member
-        && !slow.is_current
+        && !slow.is_current()
         && !facts.workload.state.is_paused
         && facts.workload.state.partition == 0
         && all.all(|other| other.pod.ready || other.pod.uid == slow.pod.uid)

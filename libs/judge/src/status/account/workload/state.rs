@@ -11,7 +11,7 @@ use crate::{
     decide::{
         ApplyOutcome, BlockReason, RestoreReason,
         delivery::{halt, settle_time, strays::Strays},
-        facts::{Kept, Stay, Times, proofs, words::name_list},
+        facts::{Kept, PodRow, Stay, Times, proofs, words::name_list},
         pods::Row,
         sources::Hold,
     },
@@ -204,10 +204,10 @@ fn unwell(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Reading {
         use ChangeOutcome::{Failed, Promoted, Untried, Waiting};
         matches!(change.outcome, Waiting | Untried | Promoted | Failed) && !change.fields.is_empty()
     });
-    let mut earlier = (inputs.staying_pinned()).filter(|pinned| !pinned.has_current_code);
+    let mut earlier = (inputs.pods.staying_fixed()).filter(|row| !row.has_current_code());
     let has_never_worked = proofs::of_code(head, &facts.workload.template.code).is_none();
     let is_about_current_suspect =
-        has_new_pod_spec && (has_never_worked || earlier.any(|pinned| pinned.pod.ready));
+        has_new_pod_spec && (has_never_worked || earlier.any(|row| row.pod.ready));
     let troubles = Troubles::of(head, inputs);
     let cause = troubles.condition().map_or_else(
         || "the workload has not become available in time".to_owned(),
@@ -216,7 +216,7 @@ fn unwell(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Reading {
     let failing = |about, advice| Reading::new(State::Failing, about, &cause, advice);
     let reading = if is_about_current_suspect {
         failing(About::Current, Advice::SuspectRelease)
-    } else if pods::half_serve(facts) && inputs.staying_pinned().all(|pinned| pinned.is_current) {
+    } else if pods::half_serve(facts) && inputs.pods.staying_fixed().all(PodRow::is_current) {
         Reading::new(State::Waiting, About::Pods, &cause, inspection(facts)).with(Detail::Degraded)
     } else {
         failing(About::Pods, inspection(facts))
@@ -323,8 +323,8 @@ fn in_progress(facts: &Facts<'_>) -> Reading {
 fn without_replacement(facts: &Facts<'_>) -> Option<Reading> {
     let state = &facts.workload.state;
     let waiting = |cause: &str, advice| Reading::new(State::Waiting, About::Current, cause, advice);
-    let mut pods = facts.inputs.staying_pinned();
-    pods.find(|pinned| !pinned.is_current || (facts.is_baking() && !pinned.has(facts.head)))?;
+    let mut pods = facts.inputs.pods.staying_fixed();
+    pods.find(|row| !row.is_current() || (facts.is_baking() && !row.has(facts.head)))?;
     if state.is_paused {
         let cause = match facts.workload.reference.kind {
             WorkloadKind::Deployment | WorkloadKind::Rollout => "the Deployment is paused",
@@ -345,7 +345,7 @@ fn at_rest(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Reading {
     let (spec, inputs) = (&facts.config.spec, facts.inputs);
     let troubles = Troubles::of(facts.head, inputs).condition();
     let lacks_change = facts.lacking().next().is_some();
-    let has_no_ready_pod = !inputs.staying_pinned().any(|pinned| pinned.pod.ready);
+    let has_no_ready_pod = !inputs.pods.staying_fixed().any(|row| row.pod.ready);
     match troubles {
         Some((Reason::PodsCrashing | Reason::PodsUnready, _)) => unwell(facts, current),
         _ if lacks_change && spec.pin.is_some() => held("a pin keeps it away", Advice::Unpin),
@@ -361,7 +361,7 @@ fn at_rest(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Reading {
         _ if has_no_ready_pod && !inputs.wants_no_pods() => {
             with_waiting_pod(facts, Reading::plain(State::Waiting, About::Pods))
         }
-        _ if inputs.staying_pinned().any(|pinned| !pinned.is_current) => {
+        _ if inputs.pods.staying_fixed().any(|row| !row.is_current()) => {
             with_waiting_pod(facts, Reading::plain(State::RollingOut, About::Current))
         }
         _ if let Some(awaiting) = plain_pods::awaiting_copies(facts) => awaiting,

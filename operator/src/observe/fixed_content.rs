@@ -1,15 +1,17 @@
 //! Tells which content a pod has started on, if that was fixed when the pod was created. Pure.
 
-use std::collections::BTreeMap;
-
 use kube::{ResourceExt, api::ObjectMeta};
 use quorate_crds::names;
 use quorate_judge::{
-    decide::{facts::PinnedPod, pods::plain},
-    observed::{HeadSnapshot, ObservedWorkload, Pod, health::Origin, plain_pods::PlainPods},
+    decide::{
+        facts::{FixedContent, Runs},
+        pods::plain,
+    },
+    observed::{HeadSnapshot, ObservedWorkload, Pod, health::Origin},
 };
 
 use super::pods::PodObject;
+use crate::store::protections::Protection;
 
 /// The origin of a pod, for the config with this pin annotation.
 pub(super) fn origin(pod: &PodObject, pin: &str) -> Origin {
@@ -48,22 +50,46 @@ pub(super) fn origin(pod: &PodObject, pin: &str) -> Origin {
     }
 }
 
+/// What a pod with an origin runs. Returns `None` for one that plays no part.
+pub(super) fn runs(pod: &Pod, snapshot: &HeadSnapshot, protection: &Protection) -> Option<Runs> {
+    let origin = pod.health.origin.as_deref()?;
+    let workload = protection.workload.as_deref();
+    let version = workload.and_then(|workload| workload.version_of(origin));
+    if origin.is_shut_off && version.is_some() {
+        return (!pod.terminating).then_some(Runs::Nothing);
+    }
+    let mut content = of_origin(origin, snapshot, workload)?;
+    // A pod from a backup has the content of its copies.
+    let restored = || protection.restored.get(origin.copies.as_ref()?).cloned();
+    content.hash = content.hash.or_else(restored);
+    // A plain pod has what it has read. A version whose sources have other names, as from a
+    // generator, does not read the present ones.
+    if let Some((read, workload)) = protection.plain.reads.get(&pod.uid).zip(workload) {
+        let renamed = version.filter(|version| {
+            content.has_current_code && version.template.spec != workload.template.spec
+        });
+        content.hash = renamed
+            .map_or(read.hash.as_ref(), |version| version.hash())
+            .cloned();
+    }
+    Some(Runs::Fixed(content))
+}
+
 /// Returns `None` for a pod that a protected workload selects but does not own, and for one that
 /// cannot become ready whatever its content.
-pub(super) fn with_content(
-    pod: Pod,
+pub(super) fn of_origin(
+    origin: &Origin,
     snapshot: &HeadSnapshot,
     workload: Option<&ObservedWorkload>,
-) -> Option<PinnedPod> {
-    let (origin, head) = (pod.health.origin.as_deref()?, snapshot.head());
+) -> Option<FixedContent> {
+    let head = snapshot.head();
     let Some(workload) = workload else {
         let published = head.filter(|head| Some(head.revision) == origin.pin);
         let archived = || Some(&snapshot.log.get(&origin.pin?)?.hash);
-        return Some(PinnedPod {
+        return Some(FixedContent {
             hash: published.map(|head| &head.hash).or_else(archived).cloned(),
             is_current: true,
             has_current_code: true,
-            pod,
         });
     };
     let version = workload
@@ -80,54 +106,9 @@ pub(super) fn with_content(
                 .filter(|_| origin.was_refused && precedes_rollback)
         }),
     };
-    Some(PinnedPod {
+    Some(FixedContent {
         hash: hash.cloned(),
         is_current: version.template == workload.template,
         has_current_code: version.template.code == workload.template.code,
-        pod,
     })
-}
-
-/// Gives a pod from a backup the content of its copies, whose hashes `restored` has by suffix.
-pub(super) fn with_restored(
-    mut pinned: PinnedPod,
-    restored: &BTreeMap<String, String>,
-) -> PinnedPod {
-    let of_copies = || {
-        restored
-            .get(pinned.pod.health.origin.as_ref()?.copies.as_ref()?)
-            .cloned()
-    };
-    pinned.hash = pinned.hash.or_else(of_copies);
-    pinned
-}
-
-/// Gives a plain pod the content that it has read. A version whose sources have other names, as
-/// from a generator, does not read the present ones.
-pub(super) fn with_read(
-    mut pinned: PinnedPod,
-    plain: &PlainPods,
-    workload: Option<&ObservedWorkload>,
-) -> PinnedPod {
-    if let Some((read, workload)) = plain.reads.get(&pinned.pod.uid).zip(workload) {
-        let renamed = pinned.version(workload).filter(|version| {
-            pinned.has_current_code && version.template.spec != workload.template.spec
-        });
-        pinned.hash = renamed
-            .map_or(read.hash.as_ref(), |version| version.hash())
-            .cloned();
-    }
-    pinned
-}
-
-/// The workload's pods that a halt keeps from running.
-pub(super) fn shut_out(pods: &[Pod], workload: Option<&ObservedWorkload>) -> Vec<Pod> {
-    let is_shut_out = |pod: &&Pod| {
-        let known = pod.health.origin.as_deref().zip(workload);
-        !pod.terminating
-            && known.is_some_and(|(origin, workload)| {
-                origin.is_shut_off && workload.version_of(origin).is_some()
-            })
-    };
-    pods.iter().filter(is_shut_out).cloned().collect()
 }
