@@ -374,6 +374,8 @@ pub enum Doubt {
     DuringRotation,
     /// The only pod went on failing with its old files. No other pod can show an outage.
     FailedOnOldFiles,
+    /// The pod crashed while the API server was down, as it would for a lost lock or election.
+    ApiServerDown,
     /// Another version of the operator has recorded a doubt that this one cannot tell.
     #[serde(other)]
     Unknown,

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 /// What has brought a rejected change back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ReturnReason {
-    /// The pods without the change had failed too, and all pods are healthy again.
+    /// The pods without the change had failed too or the API server was down, and all pods are
+    /// healthy again.
     OutageOver,
     /// The old files did not cure the failed pods.
     OldFilesDidNotHelp,

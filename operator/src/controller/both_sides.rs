@@ -14,6 +14,7 @@ use quorate_judge::{
             baseline::{Answers, digest},
             gates_after_rollback::open_rollback,
             implied_gates::{accepts_redirects, is_required},
+            offers,
         },
     },
     observed::{GateError, Pod},
@@ -218,7 +219,11 @@ fn subjects(
 ) -> Pods {
     // Without a readiness probe, a pod is ready before its application listens.
     let patience = rollout.bake_time.map_or(0, Span::seconds) / 2;
+    let mut tried = head.rollout_state.rollout.iter();
+    let is_offer = tried.any(|active| offers::running(head, &active.proposal.hash).is_some());
     let can_answer = |new: &&Exposure<'_>| match (&new.pod.health.origin, new.baseline()) {
+        // The pod may be failing on a revoked password, until it has read the new one.
+        _ if is_offer && inputs.now.as_second() < new.since + Times::RELOAD => false,
         (Some(_), _) if new.pod.health.probes.recovery == 0 => {
             new.is_steady(patience.cast_signed())
         }

@@ -6,6 +6,7 @@ mod account;
 mod agreed;
 mod both_sides;
 mod compression;
+mod contact;
 mod counters;
 mod deliver;
 mod evaluate;
@@ -158,7 +159,7 @@ pub async fn run(
         .copied()
         .filter(is_protected)
         .collect();
-    let client = bounded(client, MAX_RESPONSE_MIB);
+    let client = contact::recording(bounded(client, MAX_RESPONSE_MIB), store.contact.clone());
     let leader = Arc::new(leader::Leader::default());
     let operator = Arc::new(Operator {
         client: if election.is_some() {

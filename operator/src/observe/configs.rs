@@ -1,5 +1,6 @@
 //! Takes configs into the store, as far as they are readable and within their namespace's budget.
 
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use quorate_client::{ApiError, MAX_OBJECT_WEIGHT, Raw, Unreadable, found};
 use quorate_crds::{DistributedConfig, DistributedConfigSpec, unknown_field};
@@ -28,9 +29,11 @@ pub fn record(operator: &Operator, raw: &Raw<DistributedConfig>) {
     };
     match config {
         Ok(mut config) => {
+            let (key, reported_at) = (Key::from(identity), last_status_write(&config));
             keep_newest_entry(&mut config.metadata.managed_fields);
-            store.admit(&Key::from(identity), weight);
+            store.admit(&key, weight);
             store.config_applied(config);
+            store.status_seen(&key, reported_at);
         }
         Err(reason) => {
             operator.metrics.error(Category::Content);
@@ -98,13 +101,25 @@ pub async fn read(
     found(call(|| format!("get DistributedConfig {key}"), read).await)
 }
 
+fn is_of_status(entry: &ManagedFieldsEntry) -> bool {
+    entry.subresource.as_deref() == Some("status")
+}
+
+fn last_status_write(config: &DistributedConfig) -> Option<Timestamp> {
+    let entries = config.metadata.managed_fields.iter().flatten();
+    let of_status = entries.filter(|entry| is_of_status(entry));
+    of_status
+        .filter_map(|entry| Some(entry.time.as_ref()?.0))
+        .max()
+}
+
 /// Keeps only the last change, which is all that is reported.
 fn keep_newest_entry(entries: &mut Option<Vec<ManagedFieldsEntry>>) {
     let own = entries
         .take()
         .unwrap_or_default()
         .into_iter()
-        .filter(|e| e.subresource.as_deref() != Some("status"));
+        .filter(|entry| !is_of_status(entry));
     let newest = own.max_by_key(|entry| entry.time.as_ref().map(|time| time.0));
     *entries = newest.map(|entry| {
         vec![ManagedFieldsEntry {

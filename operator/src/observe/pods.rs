@@ -161,6 +161,7 @@ pub fn rollout_inputs(
         changed_at: last_change.as_ref().map(|change| change.at),
         changed_by: last_change.map(|change| change.changed_by),
         term: store.term(),
+        sight: store.sight(&key, snapshot, now),
         now,
         times: Times::scaled(store.time_scale),
         relisted: false,

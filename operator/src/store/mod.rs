@@ -30,6 +30,7 @@ pub mod refusals;
 mod replicas;
 mod rollout;
 mod selected;
+mod sight;
 mod sources;
 mod stand_down;
 pub mod starting_pods;
@@ -81,6 +82,7 @@ pub use protections::Protections;
 pub use replicas::ReplicaListing;
 pub use rollout::StepState;
 pub use selected::{Collector, Outdated};
+pub use sight::Contact;
 pub use sources::Unfetched;
 pub use volume_pods::VolumePod;
 pub use work_queue::{MAX_RUNS_OF_NAMESPACE, Priority, WorkQueue};
@@ -113,6 +115,8 @@ pub struct Store {
     pub time_scale: u8,
     /// The clock of restarts.
     pub clock: SteadyClock,
+    /// How the API server has answered.
+    pub contact: Contact,
     /// The first lists of configs, sources and ConfigReplicas are over.
     pub(crate) listed: Milestone,
     /// The first lists of Roles and `RoleBindings` are over.
@@ -178,6 +182,10 @@ struct ConfigEntry {
     verdict: Verdict,
     vanished: Option<(Vec<String>, Instant)>,
     failures: Option<Failures>,
+    /// When an operator has last written its status.
+    reported_at: Option<jiff::Timestamp>,
+    /// The time before this operator's first run in which no operator has looked after it.
+    absence: Option<sight::Stretch>,
 }
 
 impl Store {

@@ -25,6 +25,7 @@ impl Store {
                 unarchived: old.unarchived,
                 replicas: old.replicas,
                 listings: old.listings,
+                reported_at: old.reported_at,
                 ..ConfigEntry::default()
             };
             if entry.config.is_some() || entry.withheld.is_some() {

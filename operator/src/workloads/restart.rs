@@ -77,6 +77,7 @@ impl Restarter<'_> {
         {
             store.amend_delivery(config, |known| known.restarts.clear());
         }
+        let now = store.clock.now();
         Some(RestartInputs {
             config: config.metadata.name.as_deref()?,
             created_at: config.creation_timestamp().map(|time| time.0),
@@ -85,7 +86,8 @@ impl Restarter<'_> {
             log: &self.snapshot.log,
             templates: templates.ok()?,
             remapped: store.delivery(config).remapped(),
-            now: store.clock.now(),
+            sight: store.sight(&Key::of(config), self.snapshot, now),
+            now,
         })
     }
 

@@ -41,13 +41,17 @@ pub use urgency::is_urgent;
 pub use verdict::good::good_revisions;
 
 /// Applies what the published Secret records to the pods as they were listed: their usual exits,
-/// and their parts. Decisions and the status both need the result.
+/// their parts, and the time in which nobody saw them. Decisions and the status both need the result.
 pub fn interpret(inputs: &mut RolloutInputs, spec: &DistributedConfigSpec, head: Option<&Head>) {
     let rollout = rollout_of(spec);
     if let Some(head) = head {
         pods::usual_exits::excuse(inputs, &rollout, head);
     }
     parts::assign(inputs, &rollout, head);
+    pods::unseen::stop_deadlines(inputs);
+    if let Some(head) = head {
+        pods::unseen::mark_lapses(inputs, head);
+    }
 }
 
 #[cfg(test)]

@@ -122,6 +122,7 @@ fn inputs() -> RolloutInputs {
         control: quorate_crds::RolloutControl::default(),
         changed_by: None,
         term: 0,
+        sight: crate::observed::Sight::default(),
         now: Timestamp::UNIX_EPOCH,
         times: Times::default(),
         relisted: true,

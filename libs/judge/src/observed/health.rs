@@ -99,6 +99,17 @@ pub struct PodHealth {
     pub has_rejected_start: bool,
     /// Whether it runs on older content until a restart replaces it. Only those inputs have it.
     pub awaits_restart: bool,
+    /// Its time on a candidate that it has left by itself. Only those inputs have it.
+    pub lapse: Option<Lapse>,
+}
+
+/// The time of a canary pod on a candidate whose step nobody has confirmed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lapse {
+    /// When the step chose the pod, by the operator's clock.
+    pub got_at: i64,
+    /// When the pod went back to the published files.
+    pub left_at: i64,
 }
 
 /// The pod template that a pod was made from.
@@ -475,6 +486,9 @@ impl PodHealth {
         self.changed_at = times.chain(self.transition).max().map_or(0, seen);
         for incident in &mut self.incidents {
             incident.seen_at = seen(incident.from);
+        }
+        if let Some(ready) = &mut self.start.ready {
+            ready.seen_at = seen(ready.at);
         }
     }
 

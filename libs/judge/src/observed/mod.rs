@@ -14,6 +14,7 @@ mod pods;
 pub mod protections;
 mod published;
 mod selected;
+mod sight;
 mod snapshot;
 mod sources;
 mod templates;
@@ -28,6 +29,7 @@ pub use parts::{Part, Reception, Rights};
 pub use pods::{Pod, Reload, ReplicaReport};
 pub use published::{Published, versioned, watched};
 pub use selected::{Member, Members, Size};
+pub use sight::{Blindness, Gap, Sight};
 pub use snapshot::{
     ArchiveFailure, Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead,
     PublishedHead, Version,

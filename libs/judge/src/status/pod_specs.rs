@@ -14,6 +14,7 @@ use crate::{
     decide::{
         facts::{RolloutInputs, rollout_of, words::name_list},
         releases::{Restraint, may_get_new_judges, restraint, waits_for_end_of_outage},
+        verdict::returns,
     },
     observed::{Part, Pod},
 };
@@ -57,6 +58,12 @@ pub fn with_releases(
                 "the old pods fail too, so the trial waits until the pods are healthy".to_owned(),
             )
         }
+        Reason::RolledBack if awaits_second_try(config, head, inputs) => reconciling(
+            Reason::RolloutProgressing,
+            "a pod has crashed with it while the API server was down, so the pods have their old \
+             files, and try it once more when they are healthy"
+                .to_owned(),
+        ),
         Reason::Published | Reason::PodsFailing if !blocked.is_empty() => reconciling(
             Reason::RolloutProgressing,
             format!(
@@ -80,6 +87,16 @@ pub fn with_releases(
     }
 }
 
+/// Whether a deploy tool is to wait for the try that follows an outage of the API server. A pod
+/// that does not recover in time turns the wait into a failure.
+fn awaits_second_try(config: &DistributedConfig, head: &Head, inputs: &RolloutInputs) -> bool {
+    let patience = inputs.times.aftermath().cast_unsigned();
+    let mut last = head.rollout_state.rolled_back.iter();
+    config.spec.workload.is_none()
+        && returns::follows_api_outage(head)
+        && last.any(|rollback| inputs.seen_since(rollback.at) < patience)
+}
+
 /// A workload whose older pods cannot use the files of its aborted release.
 fn failing_after_abort(head: &Head) -> Option<&String> {
     let mut releases = head.rollout_state.health.releases.iter();
@@ -92,7 +109,8 @@ fn failing_after_abort(head: &Head) -> Option<&String> {
 pub(super) fn is_verdict_open(conditions: &ConditionSet, head: &Head) -> bool {
     let state = &head.rollout_state;
     let is_idle = state.rollout.is_none() && state.baking_since.is_none();
-    conditions.reason == Reason::RolloutProgressing && is_idle && !state.health.releases.is_empty()
+    let may_wait = !state.health.releases.is_empty() || returns::follows_api_outage(head);
+    conditions.reason == Reason::RolloutProgressing && is_idle && may_wait
 }
 
 /// The next step if the content of a release was rolled back, but its new pods are not known to

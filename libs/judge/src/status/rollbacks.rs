@@ -1,6 +1,8 @@
 //! Puts into words what the published Secret records of a rollback, beside its reason.
 
-use quorate_crds::{ContentStanding, DistributedConfig, RollbackCause, RolledBack, head::Head};
+use quorate_crds::{
+    ContentStanding, DistributedConfig, Doubt, RollbackCause, RolledBack, head::Head,
+};
 
 use super::compat::before_next_try;
 use crate::decide::facts::words::rough_duration;
@@ -12,7 +14,14 @@ pub(super) fn next_try(head: &Head, rollback: &RolledBack) -> Option<String> {
         return None;
     }
     if rejected.standing == ContentStanding::Withdrawn {
-        return Some("it is tried once more when they are healthy".to_owned());
+        let clause = match rejected.doubt {
+            Some(Doubt::ApiServerDown) => {
+                "the API server was down at that time, so it is tried once more when the pods are \
+                 healthy"
+            }
+            _ => "it is tried once more when they are healthy",
+        };
+        return Some(clause.to_owned());
     }
     let pause = rejected.retry_at?.as_second() - rejected.rollback.at.as_second();
     let why = match rejected.cause {

@@ -332,6 +332,7 @@ impl Fleet {
             changed_at: None,
             template_changed_at: None,
             times: Times::default(),
+            sight: quorate_judge::observed::Sight::default(),
             last_restart_age: self.restarted_at.map(|at| {
                 let age = self.now.duration_since(at).as_secs();
                 age.try_into().unwrap_or_default()

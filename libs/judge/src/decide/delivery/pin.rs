@@ -15,7 +15,7 @@ use quorate_crds::{
 use super::{enter, first_sight, follow_progress, last_progress, settle_time};
 use crate::{
     decide::facts::rollout_of,
-    observed::{Availability, Log, Template, TemplateKind, Templates},
+    observed::{Availability, Log, Sight, Template, TemplateKind, Templates},
 };
 
 /// The most workloads that one config restarts.
@@ -87,6 +87,8 @@ pub struct RestartInputs<'a> {
     pub templates: Templates,
     /// The last generation that changed which files an existing output has.
     pub remapped: Option<i64>,
+    /// The times in which nobody has seen the workloads.
+    pub sight: Sight,
     /// The current time.
     pub now: Timestamp,
 }
@@ -272,15 +274,16 @@ impl RestartInputs<'_> {
     /// The rest of the settle time or of the deadline.
     #[must_use]
     pub fn time_left(&self, restart: &RestartStatus) -> Option<Duration> {
-        let limit = match restart.state {
-            Pending => settle_time(self.spec),
-            Restarting => rollout_of(self.spec).progress_deadline(),
+        let last = last_progress(restart);
+        let (limit, since) = match restart.state {
+            Pending => (settle_time(self.spec), last),
+            Restarting => (
+                rollout_of(self.spec).progress_deadline(),
+                self.sight.shift(last, self.now),
+            ),
             _ => return None,
         };
-        let passed = self
-            .now
-            .duration_since(last_progress(restart))
-            .unsigned_abs();
+        let passed = self.now.duration_since(since).unsigned_abs();
         Duration::from(limit)
             .checked_sub(passed)
             .filter(|left| !left.is_zero())

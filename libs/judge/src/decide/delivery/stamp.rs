@@ -226,7 +226,8 @@ impl Restart<'_> {
         let is_known =
             restart.since.0 >= self.workload.template_seen_at && !restart.hash.is_empty();
         let deadline = rollout_of(self.spec).progress_deadline().seconds();
-        let is_late = u64::try_from(self.now.duration_since(last_progress(restart)).as_secs())
+        let since = self.inputs.sight.shift(last_progress(restart), self.now);
+        let is_late = u64::try_from(self.now.duration_since(since).as_secs())
             .is_ok_and(|passed| passed >= deadline);
         match (self.workload.state.availability, restart.state) {
             (Availability::Available, Unchanged) => Unchanged,

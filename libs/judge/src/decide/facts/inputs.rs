@@ -13,7 +13,7 @@ use quorate_crds::{
 
 use super::{PodRow, PodTable, Timeline, Times, Verdict, proofs};
 use crate::observed::{
-    GateState, ObservedWorkload, Pod, ReplicaReport, Succession, health::Lifetime,
+    GateState, ObservedWorkload, Pod, ReplicaReport, Sight, Succession, health::Lifetime,
     plain_pods::PlainPods, protections::Guard,
 };
 
@@ -148,6 +148,8 @@ pub struct RolloutInputs {
     pub term: u64,
     /// The current time.
     pub now: Timestamp,
+    /// The times in which nobody has seen the pods.
+    pub sight: Sight,
     /// The windows of time.
     pub times: Times,
     /// Whether pods and ConfigReplicas come from a consistent read in this run. Only then may the
@@ -324,6 +326,24 @@ impl RolloutInputs {
     #[must_use]
     pub fn seconds_since(&self, then: Timestamp) -> u64 {
         u64::try_from(self.now.duration_since(then).as_secs()).unwrap_or_default()
+    }
+
+    /// Those of them in which the pods were seen. Bake times and deadlines count only these.
+    #[must_use]
+    pub fn seen_since(&self, then: Timestamp) -> u64 {
+        self.seconds_since(self.shift(then))
+    }
+
+    /// `then`, moved by the time since in which nobody has seen the pods.
+    #[must_use]
+    pub fn shift(&self, then: Timestamp) -> Timestamp {
+        self.sight.shift(then, self.now)
+    }
+
+    /// The seconds until kubelet has reported all that has happened since `then`.
+    #[must_use]
+    pub fn report_delay(&self, then: Timestamp) -> u64 {
+        self.sight.report_delay(then, self.now)
     }
 }
 

@@ -62,6 +62,10 @@ impl Times {
     pub const SUCCESSION: u64 = 20;
     /// How long before its end the confirmation of a step is renewed. It covers a fail-over.
     pub const RENEWAL_MARGIN: i64 = 50;
+    /// How long a step that has lapsed waits for the verdict on a canary pod that is down.
+    pub const LATE_VERDICT: u64 = 180;
+    /// How long an application may take to notice new files, before a gate asks it about an offer.
+    pub const RELOAD: i64 = 3;
     /// How long further changes may join a restart, unless the config says so.
     pub const DEFAULT_SETTLE_TIME: Span = bake::DEFAULT_SETTLE_TIME;
     /// How long a restart waits for checks. It covers three attempts of a check that hangs, with

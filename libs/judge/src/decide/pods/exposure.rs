@@ -1,9 +1,10 @@
 //! One pod and one revision: how the pod was before it got the files, and what has happened since.
 
+use super::starts::expected_start;
 use crate::{
     decide::facts::Times,
     observed::{
-        Pod,
+        Part, Pod,
         health::{ExitCause, Incident},
     },
 };
@@ -80,7 +81,20 @@ impl<'a> Exposure<'a> {
     #[must_use]
     pub fn is_judged_by_start(self) -> bool {
         let health = &self.pod.health;
-        health.origin.is_some() || health.usual.is_some() && self.has_started_with_files()
+        let has_no_past = self.has_started_with_files() || self.was_starting();
+        health.origin.is_some() || health.usual.is_some() && has_no_past
+    }
+
+    /// Whether the files arrived during the application's first start, while that was still going
+    /// like the starts of its predecessors. A new pod of a release has rules of its own.
+    fn was_starting(self) -> bool {
+        let health = &self.pod.health;
+        let is_in_time = (health.usual.zip(health.first_start))
+            .is_some_and(|(usual, began)| self.since - began < expected_start(usual));
+        let was_ready = (health.start.ready).is_some_and(|ready| ready.at <= self.since);
+        let had_ended = health.ends().any(|end| end.from < self.since);
+        let is_known = health.unknown_until < Some(self.since);
+        is_in_time && is_known && !was_ready && !had_ended && self.pod.part != Part::New
     }
 
     /// Whether the application is known to have read the files; `None` while it does not run.
@@ -130,11 +144,11 @@ impl<'a> Exposure<'a> {
         let Some(exit) = &incident.exit else {
             return self.is_rest(incident);
         };
-        let follows_switch = |seconds: i64| {
-            exit.started_at < self.since
-                && (self.since..self.since + seconds).contains(&incident.from)
+        let follows = |switch: i64, seconds: i64| {
+            exit.started_at < switch && (switch..switch + seconds).contains(&incident.from)
         };
-        let is_reload = follows_switch(Times::GRACE);
+        let is_reload = follows(self.since, Times::GRACE)
+            || (self.pod.health.lapse).is_some_and(|lapse| follows(lapse.left_at, Times::GRACE));
         match exit.cause {
             // 143 is the end by SIGTERM.
             ExitCause::Own => matches!(exit.code, 0 | 143) && is_reload,
@@ -142,7 +156,7 @@ impl<'a> Exposure<'a> {
             // an end in the time that this probe needs after the switch is not planned.
             ExitCause::Finished => {
                 let fatal = self.pod.health.probes.fatal;
-                is_reload || fatal.is_none_or(|(_, most)| !follows_switch(most))
+                is_reload || fatal.is_none_or(|(_, most)| !follows(self.since, most))
             }
             ExitCause::Resize => true,
             ExitCause::OutOfMemory | ExitCause::Eviction => false,

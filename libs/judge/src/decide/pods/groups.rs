@@ -41,7 +41,7 @@ impl<'a> Groups<'a> {
             .following()
             .filter(|(_, report)| !report.has_files_of(active.proposal.revision))
             .map(|(pod, _)| pod)
-            .filter(|pod| pod.part != Part::Aside);
+            .filter(|pod| pod.part != Part::Aside && pod.health.lapse.is_none());
         let row = inputs.pods.staying_fixed().map(|row| &row.pod);
         let new = canaries(active, inputs);
         Self {

@@ -17,6 +17,7 @@ pub mod stage;
 pub mod standbys;
 mod starts;
 mod trial;
+pub mod unseen;
 pub mod usual_exits;
 mod victims;
 
@@ -36,16 +37,18 @@ pub use starts::{Starts, has_only_crashed_early, start_up};
 pub use trial::{Finding, Trial};
 pub use victims::{Damage, Victims};
 
-/// The pods that have the files of a candidate.
+/// The pods that have the files of a candidate, or had them until their step lapsed.
 #[must_use]
 pub fn canaries<'a>(active: &ActiveRollout, inputs: &'a RolloutInputs) -> Vec<Exposure<'a>> {
-    let exposed = inputs.following().filter(|(pod, report)| {
-        pod.rights().tries && report.has_files_of(active.proposal.revision)
-    });
-    exposed
-        .map(|(pod, report)| Exposure {
-            pod,
-            since: report.switched_at().unwrap_or(active.since.as_second()),
+    let trying = inputs.following().filter(|(pod, _)| pod.rights().tries);
+    trying
+        .filter_map(|(pod, report)| {
+            let since = if report.has_files_of(active.proposal.revision) {
+                report.switched_at().unwrap_or(active.since.as_second())
+            } else {
+                pod.health.lapse?.got_at
+            };
+            Some(Exposure { pod, since })
         })
         .collect()
 }
@@ -194,7 +197,7 @@ pub fn of_candidate<'a>(
     // Earlier steps have judged the earlier incidents, perhaps by comparison with pods that are
     // canary pods now. So this step does not judge those incidents again.
     let from = began.min(newest) - Times::REPORT_LAG;
-    let last = began.max(newest);
+    let last = (inputs.sight).shift_second(began.max(newest), inputs.now.as_second());
     let trial = Trial {
         exposed,
         has_old_pods: !groups.old.is_empty(),

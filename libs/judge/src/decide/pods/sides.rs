@@ -11,6 +11,7 @@
 //! an outage is not part of a bake time. A pod spec that was halted goes on only after a whole bake
 //! time, in which the gates that it had failed have seen it work.
 
+use jiff::Timestamp;
 use quorate_crds::{Gate, RollbackCause, Rollout, head::Head};
 use quorate_protection::pacing::Wait;
 
@@ -85,7 +86,7 @@ impl Sides {
         };
         let tried = tried.filter(|_| rollout.gates.iter().all(has_answered));
         let passing_for =
-            |gate: &GateState| Some(inputs.seconds_since(gate.passing_since?).cast_signed());
+            |gate: &GateState| Some(inputs.seen_since(gate.passing_since?).cast_signed());
         let new_well_for = gates().map(passing_for).fold(tried, Ord::min);
         let (old, has_old_pods) = (
             OldSide::of(groups, (rollout, head), inputs),
@@ -125,6 +126,8 @@ impl Sides {
         // unavailable. So a suspicion only prolongs a wait that is still running.
         let waits = wait.is_some_and(|wait| wait.seconds > 0);
         let is_suspect = gates().any(GateState::is_suspect) && waits && tried < Some(longest);
+        let awaits_reports =
+            waits && (groups.began).is_some_and(|began| inputs.report_delay(began) > 0);
         let fails = |gate: &GateState| {
             gate.failures > 0 || (waits && matches!(gate.error(), Some(GateError::Failing(_))))
         };
@@ -135,7 +138,7 @@ impl Sides {
             Row::Failing
         } else if is_shared {
             Row::Outage
-        } else if is_suspect || (waits && owed_gate.is_some()) {
+        } else if is_suspect || awaits_reports || (waits && owed_gate.is_some()) {
             Row::Open
         } else if is_cure && stall.is_none() {
             Row::Cure
@@ -166,7 +169,7 @@ impl Sides {
     }
 }
 
-/// For each working pod that has started on the published content, the seconds since the latest of
+/// For each working pod that has started on the published content, the seen seconds since the latest of
 /// these: the beginning of the trial, the pod's first readiness, its last failure, and an outage
 /// that a gate has seen.
 pub fn working_times(head: &Head, inputs: &RolloutInputs) -> impl Iterator<Item = u64> {
@@ -197,6 +200,6 @@ fn times_at_work<'a>(
         if health.origin.is_none() {
             since = since.max(exposure.since).max(health.changed_at);
         }
-        Some(u64::try_from(inputs.now.as_second() - since).unwrap_or_default())
+        Some(inputs.seen_since(Timestamp::from_second(since).ok()?))
     })
 }

@@ -56,6 +56,12 @@ pub fn start_up<'a>(pods: impl Iterator<Item = &'a Pod>) -> Option<StartUp> {
     })
 }
 
+/// The seconds after which a start is slow, if this one is usual.
+pub(super) fn expected_start(usual: StartUp) -> i64 {
+    let with_slack = usual.seconds.saturating_mul(SLACK);
+    with_slack.max(Times::SHORTEST_START)
+}
+
 impl Starts {
     /// The same expectations for a pod's whole life.
     #[must_use]
@@ -121,12 +127,7 @@ impl Starts {
     #[must_use]
     pub fn expected(&self, pod: &Pod) -> i64 {
         let usual = pod.health.usual.or(self.usual);
-        usual.map_or(self.deadline, |usual| {
-            usual
-                .seconds
-                .saturating_mul(SLACK)
-                .max(Times::SHORTEST_START)
-        })
+        usual.map_or(self.deadline, expected_start)
     }
 
     fn limit(&self, pod: &Pod) -> i64 {

@@ -12,7 +12,7 @@ use super::{Baseline, Exposure, OldSide, Starts, restarted, stage::down_for};
 use crate::{
     decide::facts::{Times, Verdict, Window, words::name_list},
     observed::{
-        Part, Pod,
+        Part, Pod, Sight,
         health::{Incident, Lifetime},
     },
 };
@@ -348,6 +348,17 @@ impl<'a> Finding<'a> {
                 && !failed.has_crashed_anew()
         };
         self.has_failures() && self.failed().all(was_broken)
+    }
+
+    /// Whether each pod that has failed had its first crash while the API server was down. Such a
+    /// pod may have ended because it had lost a lock or an election.
+    #[must_use]
+    pub fn has_crashed_in_outage(&self, sight: &Sight) -> bool {
+        let began_in_outage = |failed: Exposure<'_>| {
+            let first = failed.incidents().find(|incident| incident.is_crash());
+            first.is_some_and(|crash| sight.had_outage_at(crash.from))
+        };
+        self.has_failures() && self.failed().all(began_in_outage)
     }
 
     /// Names the gate `podsReady` in one of its verdicts. The user of a protected workload does not

@@ -58,7 +58,7 @@ impl ReturnRule {
         const PROTECTION: &[Way] = &[Way::Protection];
         #[rustfmt::skip]
         let (budget, serves, overrides, is_fresh_start, because) = match reason {
-            Reason::OutageOver                 => (Once,                   ALL,        Refusal, false, "the pods without it had failed too, and all pods are healthy again"),
+            Reason::OutageOver                 => (Once,                   ALL,        Refusal, false, "the pods without it had failed too or the API server was down, and all pods are healthy again"),
             Reason::OldFilesDidNotHelp         => (Once,                   SIDECAR,    Refusal, false, "the old files did not cure the failed pods, and all pods are healthy now"),
             Reason::GateRecovered              => (Once,                   ALL,        Failure, false, "a gate went on failing with the old files, and passes now"),
             Reason::RecoveredWithIt            => (Once,                   ALL,        Failure, false, "a failed pod has recovered while it still had the change"),

@@ -110,11 +110,11 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
         seconds,
         pods: &witnesses,
     };
-    let is_late = inputs.seconds_since(since) >= seconds + rollout.progress_deadline().seconds();
+    let is_late = inputs.seen_since(since) >= seconds + rollout.progress_deadline().seconds();
     let mut gates = bake.evaluate(&rollout.gates, is_late, inputs);
     // Gates ask the old pods while the first new pod is awaited. If no new pod ever runs, they
     // would ask forever, so they stop at the deadline.
-    let is_pod_expected = inputs.seconds_since(since) < rollout.progress_deadline().seconds();
+    let is_pod_expected = inputs.seen_since(since) < rollout.progress_deadline().seconds();
     if inputs.workload.is_some() && readers.is_empty() && !is_pod_expected && !is_halted {
         gates.due.clear();
     }
@@ -150,9 +150,7 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     };
     Some(Decision {
         progress: Some(Progress {
-            bake_ends_at: waits
-                .is_none()
-                .then(|| since.as_second().saturating_add_unsigned(seconds)),
+            bake_ends_at: waits.is_none().then_some(gates.ends_at),
             ..progress(gates, waits, has_successor)
         }),
         problems: context.desired.as_ref().err().cloned(),
@@ -170,7 +168,7 @@ fn of_workload(
 ) -> Length {
     let (head, inputs, name) = (case.head, case.inputs, &workload.reference);
     let (passed, tried) = (
-        inputs.seconds_since(since),
+        inputs.seen_since(since),
         pods::working_times(head, inputs).max(),
     );
     let end = (passed + time.seconds()).saturating_sub(tried.unwrap_or_default());
@@ -216,7 +214,7 @@ fn lack_of_pods(case: &Case<'_>, since: Timestamp, time: Span) -> Option<Kept> {
             Stage::Unscheduled | Stage::Lost | Stage::Preparing
         )
     };
-    let is_late = inputs.seconds_since(since) >= time.seconds() + deadline.seconds();
+    let is_late = inputs.seen_since(since) >= time.seconds() + deadline.seconds();
     let has_pod = pods::started(case.head, inputs).iter().any(has_run);
     (is_late && !waits_for_person && !has_pod).then(|| Kept {
         failure: format!("no new pod has started within {deadline}"),
@@ -229,7 +227,7 @@ fn lack_of_pods(case: &Case<'_>, since: Timestamp, time: Span) -> Option<Kept> {
 /// them.
 fn seconds_of_restarts(since: Timestamp, inputs: &RolloutInputs) -> u64 {
     let age = inputs.last_restart_age;
-    age.map_or(0, |age| inputs.seconds_since(since).saturating_sub(age))
+    age.map_or(0, |age| inputs.seen_since(since).saturating_sub(age))
 }
 
 fn progress(gates: GateResults, waits: Option<String>, has_successor: bool) -> Progress {

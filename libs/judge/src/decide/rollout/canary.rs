@@ -95,8 +95,8 @@ fn tally<'a>(
         former: 0,
         waiting: Vec::new(),
     };
-    let timed_out = inputs.seconds_since(active.since) >= Times::REPORT_TIMEOUT;
-    let awaits_hooks = inputs.seconds_since(active.since) < rollout.progress_deadline().seconds();
+    let timed_out = inputs.seen_since(active.since) >= Times::REPORT_TIMEOUT;
+    let awaits_hooks = inputs.seen_since(active.since) < rollout.progress_deadline().seconds();
     let (matches, victims) = (
         among.matcher(),
         Victims::of(inputs).filter(|victims| victims.obstacle().is_some()),
@@ -224,7 +224,7 @@ pub(super) fn evaluate(
     let is_cured = head.rollout_state.health.cure == Some(cure);
     let bake = if is_cured { 0 } else { full_bake };
     let limit = full_bake + rollout.progress_deadline().seconds();
-    let remaining = limit.saturating_sub(inputs.seconds_since(active.since));
+    let remaining = limit.saturating_sub(inputs.seen_since(active.since));
     let all_applied = rules.pause.is_none() && tally.has_applied() && own.has_applied();
     let baking_since = bake_start(active, &groups, inputs);
     let steps = rollout.steps.len().max(index + 1);
@@ -567,7 +567,7 @@ impl RunningStep<'_> {
             format!("{counts}; waiting for {waiting}")
         };
         let until_timeout =
-            Times::REPORT_TIMEOUT.saturating_sub(self.inputs.seconds_since(self.active.since));
+            Times::REPORT_TIMEOUT.saturating_sub(self.inputs.seen_since(self.active.since));
         progress.recheck_after = Some(until_timeout.min(self.remaining).max(1));
         (RolloutOutcome::Wait, progress)
     }
@@ -592,7 +592,7 @@ impl RunningStep<'_> {
             }
         }
         let (counts, unmet) = (self.counts(), gates.unmet.join("; "));
-        progress.bake_ends_at = Some(since.as_second().saturating_add_unsigned(self.bake));
+        progress.bake_ends_at = Some(gates.ends_at);
         progress.awaits_gate = gates.awaits_gate();
         progress.gates_due = gates.due;
         progress.recheck_after = Some(gates.recheck_after);
@@ -601,7 +601,7 @@ impl RunningStep<'_> {
             progress.message =
                 format!("{counts}, waiting for the end of an outage; gate {name}: {error}");
             (RolloutOutcome::Wait, progress)
-        } else if gates.remaining > 0 && self.is_cure() {
+        } else if gates.remaining > 0 && self.bake > 0 && self.is_cure() {
             let cure = Cure {
                 revision: self.active.proposal.revision,
                 step: self.index,
@@ -614,7 +614,7 @@ impl RunningStep<'_> {
             self.complete(progress)
         } else if self.is_late()
             && (gates.has_unready_pods
-                || self.inputs.seconds_since(since) >= self.bake + Times::LAST_GATE_CHECK)
+                || self.inputs.seen_since(since) >= self.bake + Times::LAST_GATE_CHECK)
         {
             let within = self.rollout.progress_deadline();
             let reason = format!(

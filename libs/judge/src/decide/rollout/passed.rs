@@ -63,14 +63,13 @@ pub fn passes(spec: &DistributedConfigSpec, head: &Head, inputs: &RolloutInputs)
         let report = inputs.replicas.get(&pod.uid);
         let has_it = pod.health.origin.is_some()
             || report.map_or(!pod.health.has_sidecar, |report| !report.is_stale());
+        let since = inputs.sight.shift_second(since, pod.health.listed_at);
         has_it && pod.ready && pod.health.listed_at - since >= bake.cast_signed()
     };
     let mut pods = pods::readers(head, inputs);
     pods.extend(pods::started(head, inputs));
     let is_witnessed = if pods.is_empty() {
-        !spec.expects_pods()
-            && state.blamed.is_none()
-            && inputs.seconds_since(head.decided_at) >= bake
+        !spec.expects_pods() && state.blamed.is_none() && inputs.seen_since(head.decided_at) >= bake
     } else {
         pods.iter().any(has_been_well)
     };

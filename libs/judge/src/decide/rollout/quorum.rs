@@ -45,7 +45,7 @@ fn ballot<'a>(
         .pods
         .followers()
         .filter(|other| other.part == Part::New && other.health.workload == pod.health.workload);
-    let is_late = inputs.seconds_since(active.since) >= Times::REPORT_TIMEOUT;
+    let is_late = inputs.seen_since(active.since) >= Times::REPORT_TIMEOUT;
     let own = || vote_of(pod).filter(|report| is_late && !is_refusal(report));
     successors
         .filter_map(vote_of)
@@ -125,7 +125,7 @@ pub(super) fn evaluate(
     let deadline = rollout.progress_deadline();
     let remaining = deadline
         .seconds()
-        .saturating_sub(inputs.seconds_since(active.since));
+        .saturating_sub(inputs.seen_since(active.since));
     let (outcome, message) = if total == 0 {
         // Without voters, nobody is late, and pods that come later would find the deadline used up.
         // So the time begins anew whenever half of it has passed.

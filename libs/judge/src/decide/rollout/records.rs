@@ -1,5 +1,6 @@
 //! Keeps what the published Secret records about pods in step with its revision and its rollout.
 
+use jiff::Timestamp;
 use quorate_crds::{
     ActiveRollout, CONFIRMATION_SECONDS, Fallbacks, HealthState, PodSet, Rollout, RolloutMode,
     RolloutState, Strategy, head::Head, pod_id,
@@ -131,22 +132,24 @@ pub enum Confirmation {
     Holds,
     /// A write of the published Secret.
     Due,
-    /// The pods may have left the candidate, so the step must begin anew.
-    Lapsed,
+    /// The last confirmation was at this time. The pods may have left the candidate, so the step
+    /// must begin anew.
+    Lapsed(Timestamp),
 }
 
 impl Confirmation {
     pub fn of(state: &RolloutState, inputs: &RolloutInputs) -> Self {
-        let age = |at: jiff::Timestamp| inputs.now.as_second() - at.as_second();
-        match state.confirmed_at().map(age) {
-            Some(age) if age >= CONFIRMATION_SECONDS => Self::Lapsed,
-            Some(age)
-                if !(-Times::CLOCK_SKEW..CONFIRMATION_SECONDS - Times::RENEWAL_MARGIN)
-                    .contains(&age) =>
-            {
-                Self::Due
-            }
-            _ => Self::Holds,
+        let Some(at) = state.confirmed_at() else {
+            return Self::Holds;
+        };
+        let age = inputs.now.as_second() - at.as_second();
+        if age >= CONFIRMATION_SECONDS {
+            Self::Lapsed(at)
+        } else if (-Times::CLOCK_SKEW..CONFIRMATION_SECONDS - Times::RENEWAL_MARGIN).contains(&age)
+        {
+            Self::Holds
+        } else {
+            Self::Due
         }
     }
 }

@@ -42,7 +42,7 @@ impl<'a> Successors<'a> {
         let (inputs, active) = (self.choice.inputs, self.active);
         let chosen_at = self.choice.head.rollout_state.health.chosen_at;
         let chosen_at = chosen_at.map_or(active.since, |at| at.max(active.since));
-        if inputs.seconds_since(chosen_at) < Times::SUCCESSION {
+        if inputs.seen_since(chosen_at) < Times::SUCCESSION {
             return Vec::new();
         }
         let silent = inputs.following().filter(|(pod, report)| {

@@ -5,7 +5,7 @@ use quorate_crds::{ActiveRollout, OnChange, RollbackCause, RolledBack, RolloutSt
 use super::{first, holds::problems_of_rollout};
 use crate::{
     decide::{
-        facts::{Action, Decision, DecisionInput, NoOpReason, Rule, Verdict},
+        facts::{Action, Decision, DecisionInput, NoOpReason, Rule, Times, Verdict},
         pods::Finding,
         rejected_changes::RejectedChanges,
         releases,
@@ -138,13 +138,22 @@ impl<'a> Candidate<'a> {
             .then(|| supersede(self.case.head, self.active))
     }
 
+    /// A canary pod that gets the candidate again would be compared with the damage of its first
+    /// try. So the step waits on the published files until that try has its verdict.
     fn begin_step_anew(&self) -> Option<Action> {
-        (self.confirmation == Confirmation::Lapsed).then(|| {
-            self.update(ActiveRollout {
-                since: self.case.inputs.now,
-                ..self.active.clone()
-            })
-        })
+        let inputs = self.case.inputs;
+        let Confirmation::Lapsed(at) = self.confirmation else {
+            return None;
+        };
+        let is_open = self.finding().is_suspect() && inputs.seen_since(at) < Times::LATE_VERDICT;
+        if is_open || inputs.report_delay(self.active.since) > 0 {
+            return Some(Action::NoOp(NoOpReason::Progressing));
+        }
+        let anew = self.update(ActiveRollout {
+            since: inputs.now,
+            ..self.active.clone()
+        });
+        Some(anew.if_relisted(inputs))
     }
 
     /// Every other outcome writes the published Secret anyway, which confirms the step.

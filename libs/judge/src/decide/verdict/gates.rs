@@ -40,6 +40,8 @@ pub struct GateResults {
     pub due: Vec<String>,
     /// The rest of the bake time, in seconds.
     pub remaining: u64,
+    /// The Unix second at which it ends.
+    pub ends_at: i64,
     /// The seconds until the next check or the end of the bake time.
     pub recheck_after: u64,
 }
@@ -70,11 +72,16 @@ impl Bake<'_> {
     /// Evaluates the last result of each gate. A suspect gate holds the revision until `is_late`.
     #[must_use]
     pub fn evaluate(&self, gates: &[Gate], is_late: bool, inputs: &RolloutInputs) -> GateResults {
-        let remaining = self
-            .seconds
-            .saturating_sub(inputs.seconds_since(self.since));
+        let rest = self.seconds.saturating_sub(inputs.seen_since(self.since));
+        let remaining = rest.max(inputs.report_delay(self.since));
+        let (counted_from, seconds) = if remaining > rest {
+            (inputs.now, remaining)
+        } else {
+            (inputs.shift(self.since), self.seconds)
+        };
         let mut results = GateResults {
             remaining,
+            ends_at: counted_from.as_second().saturating_add_unsigned(seconds),
             recheck_after: remaining.max(1),
             ..GateResults::default()
         };
@@ -158,7 +165,6 @@ impl Bake<'_> {
         let state = inputs.gates.get(&gate.name).cloned().unwrap_or_default();
         let is_old = |at| inputs.seconds_since(at) >= self.interval(gate, inputs);
         let is_over = results.remaining == 0;
-        let end = self.since.as_second().saturating_add_unsigned(self.seconds);
         let counts =
             |at| at >= self.since && !(gate.needs_pods() && self.precedes_new_pods(at, inputs));
         let (reason, is_due) = match state.last.filter(|(at, _)| counts(*at)) {
@@ -183,7 +189,7 @@ impl Bake<'_> {
                 return None;
             }
             Some((at, _)) => {
-                if is_over && at.as_second() >= end {
+                if is_over && at.as_second() >= results.ends_at {
                     return None;
                 }
                 // The pods may still fail in the rest of the bake time, so the gate must pass once

@@ -83,6 +83,13 @@ impl<'a> OldContent<'a> {
         failures.any(|at| at.as_second() >= self.since + Times::GRACE)
     }
 
+    /// Whether a gate keeps failing on the old content, even if it has never passed since.
+    #[must_use]
+    pub fn keeps_failing(&self) -> bool {
+        self.states()
+            .any(|state| state.old_failing_for() >= Some(Times::GRACE))
+    }
+
     /// Whether a gate had passed after the rollback and keeps failing now, as it does when an old
     /// password is revoked.
     #[must_use]

@@ -116,7 +116,7 @@ impl<'a> Case<'a> {
         // absent.
         let deadline = self.rollout.progress_deadline();
         let is_late = gates.has_unready_pods
-            && inputs.seconds_since(bake.since) >= bake.seconds + deadline.seconds();
+            && inputs.seen_since(bake.since) >= bake.seconds + deadline.seconds();
         let lateness = || Verdict {
             cause: RollbackCause::Deadline,
             reason: format!("{deadline} after the bake time: {}", gates.unmet.join("; ")),

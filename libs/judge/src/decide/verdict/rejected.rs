@@ -154,6 +154,8 @@ impl Rollback<'_> {
             None
         } else if self.stuck_pods(hash).next().is_some() {
             Some(Doubt::OldFilesRefused)
+        } else if !self.is_shared() && self.finding.has_crashed_in_outage(&self.inputs.sight) {
+            Some(Doubt::ApiServerDown)
         } else if self.finding.has_only_old_failures() {
             Some(Doubt::BrokenBefore)
         } else if self.cause == RollbackCause::Unready && self.finding.failed().all(has_recovered) {
@@ -168,7 +170,7 @@ impl Rollback<'_> {
         let has_failures = (is_heard && self.finding.has_failures()) || doubt.is_some();
         if has_had_second_try || self.cause == RollbackCause::Aborted {
             Standing::Final
-        } else if self.is_shared() {
+        } else if self.is_shared() || doubt == Some(Doubt::ApiServerDown) {
             Standing::Withdrawn
         } else if has_failures || self.finding.cannot_start() {
             Standing::Blamed

@@ -71,6 +71,17 @@ pub fn is_open(head: &Head, times: Times, now: Timestamp) -> bool {
     }
 }
 
+/// Whether the last rollback of a config was for a crash in an outage of the API server, and its
+/// change is due to return as soon as the pods are healthy.
+#[must_use]
+pub fn follows_api_outage(head: &Head) -> bool {
+    let state = &head.rollout_state;
+    let last = (state.rolled_back.as_ref()).and_then(|rollback| state.rejected(&rollback.hash));
+    last.is_some_and(|last| {
+        last.standing == Standing::Withdrawn && last.doubt == Some(Doubt::ApiServerDown)
+    })
+}
+
 /// Whether a rollback is about to end a pod that has failed. Content that returned now would keep
 /// that pod, and be rejected for the same failure. So the content waits, but only briefly, because
 /// the pod may never be ended.
@@ -115,7 +126,10 @@ pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<ReturnReason> {
         // The pods may still be reloading a revision that was just published. An offer must not
         // overtake that revision, so it waits a moment.
         let has_settled = inputs.seconds_since(head.decided_at).cast_signed() >= Times::REPORT_LAG;
-        let is_due = has_settled && offers::is_due(rejected, aftermath.old_content_fails(), inputs);
+        // The old password may have been revoked before the rollback.
+        let is_needed =
+            aftermath.old_content_fails() || aftermath.gates.iter().any(OldContent::keeps_failing);
+        let is_due = has_settled && offers::is_due(rejected, is_needed, inputs);
         return is_due.then_some(ReturnReason::Offer);
     }
     let occasion = Occasion::Evidence(inputs.times);
