@@ -73,6 +73,7 @@ fn run() -> anyhow::Result<()> {
             notify_proxy: options.notify_proxy.clone(),
             election,
             webhook: options.webhook(),
+            report_refused_pods: options.report_refused_pods,
             namespace_budget_mib: Some(options.namespace_budget_mib),
             resolvers: Some(resolvers),
             time_scale: options.time_scale,

@@ -35,6 +35,8 @@ pub struct Operator {
     pub notifier: Notifier,
     /// Whether pods without a sidecar are annotated after each publication.
     pub refresh_volumes: bool,
+    /// Whether the status names the pods that the webhook for sidecars has refused.
+    pub report_refused_pods: bool,
     /// Whether queues are cleaned up, and the locks of ended processes released.
     pub serves_coordination: bool,
     /// The clients for the members of ClusterQuorums.

@@ -161,6 +161,10 @@ pub struct Options {
     #[arg(long, env = "QUORATE_WEBHOOK", value_name = "NAMESPACE/NAME", value_parser = key)]
     webhook: Option<Key>,
 
+    /// Report the pods that the API server has refused while that webhook did not answer.
+    #[arg(long, env = "QUORATE_REPORT_REFUSED_PODS", requires = "webhook")]
+    pub report_refused_pods: bool,
+
     /// Address of the webhook.
     #[arg(long, env = "QUORATE_WEBHOOK_LISTEN", default_value = "0.0.0.0:10250")]
     webhook_listen: SocketAddr,

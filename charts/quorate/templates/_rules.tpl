@@ -155,6 +155,16 @@
   resources: [namespaces]
   verbs: [get{{ if not .Values.operator.namespaces }}, list, watch{{ end }}]
 {{- end }}
+{{- if eq (include "quorate.injection.mode" .) "webhook" }}
+# (injection.mode webhook) Only events tell of the pods that were refused while the webhook did not
+# answer. Their controller says whether they are still missing.
+- apiGroups: [""]
+  resources: [events]
+  verbs: [list, watch]
+- apiGroups: [apps]
+  resources: [replicasets, statefulsets, daemonsets]
+  verbs: [get]
+{{- end }}
 # Emits events.
 - apiGroups: [events.k8s.io]
   resources: [events]

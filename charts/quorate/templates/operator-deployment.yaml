@@ -97,6 +97,9 @@ spec:
         - --webhook-listen={{ .Values.injection.listen }}:{{ .Values.injection.webhook.port }}
         - {{ include "quorate.webhook.parameters" . | printf "--webhook-parameters=%s" | quote }}
         {{- end }}
+        {{- if eq (include "quorate.injection.mode" .) "webhook" }}
+        - --report-refused-pods
+        {{- end }}
         {{- with .Values.extraArgs }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

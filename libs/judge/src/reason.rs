@@ -97,6 +97,8 @@ pub enum Reason {
     PodsCrashing,
     /// Pods are not ready.
     PodsUnready,
+    /// Pods are missing, because the webhook for sidecars did not answer.
+    PodsRefused,
     /// Reload hooks fail, whatever the files are.
     ReloadFailing,
     /// Containers started on older content, and nothing reloads or restarts them.
@@ -163,6 +165,7 @@ impl Reason {
             Self::PodsFailing => "PodsFailing",
             Self::PodsCrashing => "PodsCrashing",
             Self::PodsUnready => "PodsUnready",
+            Self::PodsRefused => "PodsRefused",
             Self::ReloadFailing => "ReloadFailing",
             Self::RestartNeeded => "RestartNeeded",
             Self::FellBack => "FellBack",

@@ -52,7 +52,7 @@ use crate::{
     gates::GateClient,
     inventory, lock_reclaim,
     notify::{Notifier, NotifyUrl},
-    observe::{starting_pods, watches},
+    observe::{refused_pods, starting_pods, watches},
     protection,
     resolvers::{PoolSize, Resolvers},
     server::{self, health::Health, metrics::Metrics},
@@ -104,6 +104,8 @@ pub struct Settings {
     pub election: Option<leader::Election>,
     /// The webhook that injects sidecars, if the operator serves it.
     pub webhook: Option<webhook::Settings>,
+    /// Whether the status names the pods that were refused while that webhook did not answer.
+    pub report_refused_pods: bool,
     /// The memory for the configs of each namespace, if it is not the default.
     pub namespace_budget_mib: Option<u16>,
     /// The worker processes, if this program can serve as one.
@@ -145,6 +147,7 @@ pub async fn run(
         notify_proxy,
         election,
         webhook,
+        report_refused_pods,
         namespace_budget_mib,
         resolvers,
         time_scale,
@@ -176,6 +179,7 @@ pub async fn run(
         health: Health::new(watches::watch_names(&namespaces)),
         namespaces,
         refresh_volumes,
+        report_refused_pods,
         serves_coordination: !disable_coordination,
         clusters: Clusters::new(allowed_destinations, member_network),
         agreements: Agreements::default(),
@@ -275,6 +279,9 @@ async fn run_controllers(
         Box::pin(orphans::sweep(operator)),
         Box::pin(protection::configs::run(operator)),
         coordination,
+        OptionFuture::from(
+            (operator.report_refused_pods).then(|| Box::pin(refused_pods::watch(operator)))
+        ),
         Box::pin(clusters::probe_all(operator))
     );
     Ok(())

@@ -16,6 +16,7 @@ mod past;
 mod pod_reader;
 mod pod_table;
 pub mod pods;
+pub mod refused_pods;
 mod reporting_pods;
 mod scope;
 pub mod selected;

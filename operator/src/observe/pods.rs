@@ -81,6 +81,7 @@ pub fn rollout_inputs(
         is_undone: (snapshot.head().zip(config.annotations().get(names::UNDO)))
             .is_some_and(|(head, undone)| *undone == format!("{}/{}", head.revision, head.hash)),
         running_hook: protection.running_hook,
+        copy_obstacle: protection.copy_check.and_then(|(_, obstacle)| obstacle),
         peer_has_secret_since: protection.peer_has_secret_since,
     };
     let living: BTreeSet<&String> = pods.followers().map(|pod| &pod.uid).collect();
@@ -127,6 +128,7 @@ pub fn rollout_inputs(
     let mut inputs = RolloutInputs {
         protected,
         pods,
+        refused: store.shortfalls.of(&key, workload.as_deref()),
         victims: health.and_then(|health| health.victims.clone()),
         has_lost_pods: store.has_lost_pods(&key),
         oldest_starting_pod: store.starting_pods.oldest_of(&key),

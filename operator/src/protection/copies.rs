@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::{StreamExt, TryStreamExt, future::OptionFuture, stream};
 use k8s_openapi::{
     ByteString, NamespaceResourceScope,
     api::core::v1::{ConfigMap, Secret},
@@ -17,7 +17,7 @@ use kube::{
     api::{DeleteParams, ObjectMeta, PostParams},
 };
 use quorate_client::{ApiError, found};
-use quorate_crds::names;
+use quorate_crds::{head::Bundle, names};
 use quorate_judge::observed::{COPY_INFIX, TemplateKind, TemplateVersion};
 use quorate_resolve::{
     Keys,
@@ -25,7 +25,7 @@ use quorate_resolve::{
 };
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::record::{self, Record};
+use super::record::{self, Layout, Record};
 use crate::api::call;
 
 /// The most copies that are read or written at the same time.
@@ -105,6 +105,23 @@ impl Copier<'_> {
             .await
     }
 
+    /// Creates an empty record, and an empty copy of this ConfigMap, in a dry run.
+    pub async fn rehearse(&self, map: Option<&Source>) -> Result<(), ApiError> {
+        let params = PostParams {
+            dry_run: true,
+            ..PostParams::default()
+        };
+        let record = Record::new(Bundle::default(), Layout::default());
+        let record = record.to_secret(self.metadata(record::name(self.version), "version"));
+        let copy = map.map(|source| {
+            let metadata = self.metadata(copy_name(source, self.version), names::KIND_COPY);
+            config_map(metadata, &Keys::default(), |_| false)
+        });
+        let of_copy = OptionFuture::from(copy.as_ref().map(|copy| self.post(copy, &params)));
+        let (record, copy) = futures::join!(self.post(&record, &params), of_copy);
+        record.and(copy.transpose()).map(drop)
+    }
+
     /// Deletes the copies and then the record. Returns how many Secrets and ConfigMaps they were.
     pub async fn discard(&self, record: &Record) -> Result<[i64; 2], ApiError> {
         let (mut secrets, mut maps) = (1, 0);
@@ -162,8 +179,12 @@ impl Copier<'_> {
         found.filter(is_ours).map(drop).ok_or_else(taken)
     }
 
-    /// Returns whether the object is new.
     async fn create<K: Object>(&self, object: &K) -> Result<bool, ApiError> {
+        self.post(object, &PostParams::default()).await
+    }
+
+    /// Returns whether the object is new.
+    async fn post<K: Object>(&self, object: &K, params: &PostParams) -> Result<bool, ApiError> {
         let api: Api<K> = Api::namespaced(self.client.clone(), self.namespace);
         let name = || {
             format!(
@@ -173,7 +194,7 @@ impl Copier<'_> {
                 object.name_any()
             )
         };
-        match call(name, api.create(&PostParams::default(), object)).await {
+        match call(name, api.create(params, object)).await {
             Err(error) if error.code() == Some(409) => Ok(false),
             created => created.map(|_| true),
         }

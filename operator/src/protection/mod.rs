@@ -6,12 +6,14 @@
 pub mod admission;
 pub mod configs;
 mod copies;
+mod copy_check;
 mod events;
 mod follow;
 mod holds;
 mod namespaces;
 mod parse;
 mod plain_pods;
+mod quotas;
 mod readers;
 pub(crate) mod record;
 mod restart;

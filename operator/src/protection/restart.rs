@@ -7,7 +7,7 @@ use quorate_crds::{DistributedConfig, RestartState, head::Head};
 use quorate_judge::{
     Key,
     decide::{
-        delivery::stamp::Restart,
+        delivery::{missing_copies, stamp::Restart},
         facts::{PodRow, RolloutInputs},
         plan::{Earlier, Plan},
         pods::plain::is_plain,
@@ -19,11 +19,12 @@ use quorate_judge::{
 use quorate_protection::pacing;
 use quorate_resolve::workload::Content;
 use serde_json::json;
+use tokio::time::Instant;
 
 use super::{
     CONFLICT_DELAY,
     copies::{Copier, CopyError},
-    events,
+    copy_check, events,
     follow::read_workload,
     is_reported_as_failing,
     record::{self, Layout, Record},
@@ -98,6 +99,12 @@ impl Restarter<'_> {
                 return Ok(Some(Duration::ZERO));
             }
         }
+        if let Some(planned) = &step
+            && self.check_copies(planned).await?
+        {
+            self.advance();
+            return Ok(Some(Duration::ZERO));
+        }
         let Some(step) = step else {
             return Ok(None);
         };
@@ -113,7 +120,35 @@ impl Restarter<'_> {
             return Ok(Some(Duration::ZERO));
         }
         events::tell_sources(self.operator, self.config, step.head).await?;
-        Ok((step.plan.stamp.map(|stamp| stamp.due_in)).filter(|wait| !wait.is_zero()))
+        let next_stamp = (step.plan.stamp.map(|stamp| stamp.due_in)).filter(|wait| !wait.is_zero());
+        let is_held = missing_copies::endanger_new_pods(step.head, &step.inputs);
+        Ok(next_stamp.or(is_held.then_some(RETRY_INTERVAL)))
+    }
+
+    /// Finds out whether a new version could get copies, if the plan needs that. Returns whether
+    /// the answer has changed. A plan that would end a pod relies on no earlier permission.
+    async fn check_copies(&self, step: &Step<'_>) -> Result<bool, ApiError> {
+        let (protections, key) = (&self.operator.store.protections, Key::of(self.config));
+        let (workload, known) = (&step.workload, &step.inputs.protected.copy_obstacle);
+        let is_at_stake = known.is_none()
+            && step.plan.ends_pods()
+            && missing_copies::is_change_withheld(step.head, &step.inputs);
+        let last = protections.get(&key).copy_check;
+        let is_current = last.is_some_and(|(at, _)| at.elapsed() < RETRY_INTERVAL);
+        let check = match workload.current().or(workload.versions.first()) {
+            Some(_) if step.plan.needs_copy_check && is_current && !is_at_stake => {
+                return Ok(false);
+            }
+            Some(version) if step.plan.needs_copy_check => {
+                let copier = self.copier(&key.namespace, workload, version);
+                let obstacle = Box::pin(copy_check::find_obstacle(&copier, workload)).await?;
+                Some((Instant::now(), obstacle))
+            }
+            _ => None,
+        };
+        let has_changed = check.as_ref().and_then(|(_, found)| found.as_ref()) != known.as_ref();
+        protections.amend(&key, |known| known.copy_check = check);
+        Ok(has_changed)
     }
 
     /// Asks for a turn to get the first copies, or gives up one that is over.

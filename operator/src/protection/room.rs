@@ -2,8 +2,6 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use k8s_openapi::api::core::v1::ResourceQuota;
-use kube::{Api, api::ListParams};
 use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, head::Head};
 use quorate_judge::{
@@ -11,17 +9,15 @@ use quorate_judge::{
     observed::{HeadSnapshot, ObservedWorkload, TemplateKind, TemplateVersion},
 };
 
-use super::{copies::Copier, record};
-use crate::{Operator, api::call, revisions};
+use super::{
+    copies::Copier,
+    quotas::{Room, sources_of},
+    record,
+};
+use crate::{Operator, revisions};
 
 /// The objects of each kind that stay free for their owner, beside what one more change takes.
 const RESERVE: i64 = 2;
-
-/// The names under which a quota counts Secrets, and ConfigMaps.
-const COUNTS: [[&str; 2]; 2] = [
-    ["secrets", "count/secrets"],
-    ["configmaps", "count/configmaps"],
-];
 
 /// Looks at the quotas whenever the history has grown. A failure is only logged.
 pub async fn make_room(operator: &Operator, config: &DistributedConfig, snapshot: &HeadSnapshot) {
@@ -34,7 +30,7 @@ pub async fn make_room(operator: &Operator, config: &DistributedConfig, snapshot
         operator,
         config,
         revisions: spare_revisions(config, head, snapshot),
-        versions: spare_versions(&workload),
+        versions: spare_versions(&workload, head, snapshot),
     };
     let mut digest = DefaultHasher::new();
     let with_content = workload
@@ -74,13 +70,27 @@ fn spare_revisions<'a>(
         .collect()
 }
 
-/// The versions whose content no pod has or is going to get, oldest first.
-fn spare_versions(workload: &ObservedWorkload) -> Vec<&TemplateVersion> {
+/// The versions whose content no pod has or is going to get, oldest first. The newest version with
+/// the last good content is not among them, because a rollback under a full quota needs its copies.
+fn spare_versions<'a>(
+    workload: &'a ObservedWorkload,
+    head: &Head,
+    snapshot: &HeadSnapshot,
+) -> Vec<&'a TemplateVersion> {
+    let good = (head.last_good).and_then(|revision| snapshot.log.get(&revision));
+    let newest_with = |hash: &String| {
+        let all = workload.versions.iter();
+        all.filter(|version| version.hash() == Some(hash))
+            .max_by_key(|version| version.number)
+    };
+    let needed = [good.map(|entry| &entry.hash), Some(&head.hash)];
+    let needed = needed.map(|hash| hash.and_then(newest_with));
     let is_uniform = workload.state.is_uniform && workload.current().is_some();
     let is_spare = |version: &&TemplateVersion| {
         version.content.is_some()
             && version.template != workload.template
             && (version.is_scaled_down || is_uniform)
+            && !needed.contains(&Some(*version))
     };
     let mut spare: Vec<_> = workload.versions.iter().filter(is_spare).collect();
     spare.sort_by_key(|version| version.number);
@@ -133,48 +143,16 @@ impl History<'_> {
 
     /// How many more Secrets and ConfigMaps should be free.
     async fn shortage(&self, workload: &ObservedWorkload) -> Result<[i64; 2], ApiError> {
-        let count = |is_secret| {
-            let sources = workload
-                .uses
-                .keys()
-                .filter(|source| source.is_secret == is_secret);
-            i64::try_from(sources.count()).unwrap_or_default()
+        let [secrets, maps] = sources_of(workload);
+        let namespace = Key::of(self.config).namespace;
+        let [for_secrets, for_maps] = Room::of_namespace(&self.operator.client, &namespace).await?;
+        let lack = |room: Option<Room>, wanted: i64| {
+            room.map_or(0, |room| wanted.saturating_sub(room.free).max(0))
         };
         // A change also takes a record and a log entry.
-        let wanted = [count(true) + 2 + RESERVE, count(false) + RESERVE];
-        let namespace = Key::of(self.config).namespace;
-        let quotas = Api::<ResourceQuota>::namespaced(self.operator.client.clone(), &namespace);
-        let (params, mut shortage) = (ListParams::default(), [0, 0]);
-        let listed = quorate_client::list(&quotas, &params, |raw| {
-            let status = raw
-                .parse()
-                .ok()
-                .and_then(|quota| quota.status)
-                .unwrap_or_default();
-            for ((names, wanted), shortage) in COUNTS.iter().zip(wanted).zip(&mut shortage) {
-                let free = names.iter().filter_map(|name| {
-                    let [hard, used] = [&status.hard, &status.used]
-                        .map(|all| number(&all.as_ref()?.get(*name)?.0));
-                    Some(hard?.saturating_sub(used?))
-                });
-                *shortage = free
-                    .map(|free| wanted.saturating_sub(free))
-                    .fold(*shortage, i64::max);
-            }
-        });
-        call(
-            || format!("list the quotas of namespace {namespace}"),
-            listed,
-        )
-        .await?;
-        Ok(shortage)
-    }
-}
-
-/// Reads a count. The API server writes thousands with a suffix.
-fn number(quantity: &str) -> Option<i64> {
-    match quantity.strip_suffix('k') {
-        Some(thousands) => thousands.parse::<i64>().ok()?.checked_mul(1000),
-        None => quantity.parse().ok(),
+        Ok([
+            lack(for_secrets, secrets + 2 + RESERVE),
+            lack(for_maps, maps + RESERVE),
+        ])
     }
 }

@@ -27,6 +27,7 @@ pub mod outputs;
 pub mod pod_watch;
 pub mod protections;
 pub mod refusals;
+pub mod refused_pods;
 mod replicas;
 mod rollout;
 mod selected;
@@ -111,6 +112,8 @@ pub struct Store {
     pub protections: Protections,
     /// The pods whose sidecar has no files yet.
     pub starting_pods: starting_pods::StartingPods,
+    /// The controllers whose pods the webhook has refused.
+    pub shortfalls: refused_pods::Shortfalls,
     /// How many times shorter the long windows of decisions are; 0 leaves them as they are.
     pub time_scale: u8,
     /// The clock of restarts.

@@ -17,7 +17,7 @@ use quorate_judge::{
         COPY_INFIX, ObservedWorkload,
         peers::Peer,
         plain_pods::{Attempts, PlainPods},
-        protections::{HelmRevision, Lack},
+        protections::{CopyObstacle, HelmRevision, Lack},
     },
 };
 use quorate_protection::Level;
@@ -25,7 +25,7 @@ use quorate_resolve::{
     SourceRef,
     workload::{MAX_SOURCES, Source},
 };
-use tokio::sync::Notify;
+use tokio::{sync::Notify, time::Instant};
 
 pub use self::turns::Turn;
 use super::{pod_watch::PodWatch, refusals::Refusals};
@@ -70,6 +70,8 @@ pub struct Protection {
     pub running_hook: Option<String>,
     /// A digest of the objects that were last compared with the namespace's quotas.
     pub counted_for_quotas: Option<u64>,
+    /// When it was last checked whether a new version could get copies, and what prevents that.
+    pub copy_check: Option<(Instant, Option<CopyObstacle>)>,
     /// The Unix second since which another workload works with a Secret of the last rollback.
     pub peer_has_secret_since: Option<i64>,
     /// By their suffix, the hashes of the copies that pods from a backup use.

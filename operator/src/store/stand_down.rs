@@ -12,6 +12,7 @@ impl Store {
         self.queue.stand_down();
         self.access_listed.reset();
         self.protections.forget_workloads();
+        self.shortfalls.clear();
         let mut inner = self.lock();
         inner.access_watches.clear();
         inner.deliveries.clear();

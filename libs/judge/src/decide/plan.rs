@@ -8,7 +8,7 @@ use quorate_protection::batch::{self, Batch};
 use super::{
     delivery::{
         first_copies::Delay,
-        halt,
+        halt, missing_copies,
         replace::{Ending, Peers, Replacement},
         rotation::ServingPods,
         stamp::{Restart, Stamp},
@@ -64,6 +64,8 @@ pub struct Plan {
     pub attempts: Option<Attempts>,
     /// Whether the workload gets its first copies as soon as it has a turn.
     pub wants_turn: bool,
+    /// Whether the plan or the status depends on whether a new version could get copies.
+    pub needs_copy_check: bool,
 }
 
 impl Plan {
@@ -120,13 +122,16 @@ impl Plan {
                 desired: Some(workload.state.desired),
             },
         };
-        let stuck =
-            stuck_pod(facts, &replacement).filter(|_| restart.state != RestartState::Pending);
+        let spares_pods = has_unsafe_successors(facts);
+        let stuck = stuck_pod(facts, &replacement)
+            .filter(|_| restart.state != RestartState::Pending && !spares_pods);
         let strays = Strays::of(head, inputs);
         let for_secrets = serving
             .as_ref()
-            .and_then(|serving| serving.next_to_end(&sides));
+            .and_then(|serving| serving.next_to_end(&sides))
+            .filter(|_| !spares_pods);
         let is_free = may_restart
+            && !spares_pods
             && restart.state != RestartState::Pending
             && stuck.or(for_secrets).is_none();
         let (stray, attempts) = strays
@@ -164,6 +169,7 @@ impl Plan {
                 .next()
                 .map(|_| attempts.unwrap_or(earlier.attempts)),
             wants_turn: may_restart && Delay::of(head, inputs, Some(&restart)) == Some(Delay::Turn),
+            needs_copy_check: needs_copy_check(facts, &restart),
             restart,
             may_restart,
             stamp,
@@ -194,6 +200,21 @@ impl Plan {
         let due = self.stamp.as_ref().filter(|stamp| stamp.due_in.is_zero());
         due.map(|stamp| stamp.value.as_str())
     }
+}
+
+/// Whether the successor of a pod would get no copies, and read a rejected change.
+fn has_unsafe_successors(facts: &Restart<'_>) -> bool {
+    let (workload, inputs) = (facts.workload, facts.inputs);
+    let has_copies = |version| missing_copies::has_copies(version, workload, inputs);
+    missing_copies::endanger_new_pods(facts.head, inputs)
+        && !workload.current().is_some_and(has_copies)
+}
+
+fn needs_copy_check(facts: &Restart<'_>, restart: &RestartStatus) -> bool {
+    let needs_new_version =
+        restart.state == RestartState::Pending && facts.stamp_with_record().is_none();
+    missing_copies::were_missed(facts.workload, facts.inputs)
+        || (needs_new_version && missing_copies::is_change_withheld(facts.head, facts.inputs))
 }
 
 /// Why each of these pods is ended. The last reason for a pod counts.
@@ -235,8 +256,12 @@ fn next_wait(
     let has_rolled_out = present == 0
         && workload.state.is_uniform
         && inputs.pods.staying_fixed().any(|row| row.pod.ready);
+    // The Deployment is left with a rejected template, so it must not go on with that.
+    let lacks_way_back =
+        restart.state == RestartState::Pending && missing_copies::endanger_new_pods(head, inputs);
     Some(match stamp {
         Some(stamp) if stamp.due_in.is_zero() => wanted,
+        None if lacks_way_back && present > 0 => workload.wait?.limit,
         _ if stamp.is_some() || is_ahead_of_head => present,
         _ if has_head && !has_rolled_out => wanted,
         _ => wanted.min(present),

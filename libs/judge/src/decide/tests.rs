@@ -106,6 +106,7 @@ fn inputs() -> RolloutInputs {
         is_held: false,
         protected: facts::ProtectedFacts::default(),
         has_waiting_tool: false,
+        refused: Vec::new(),
         victims: None,
         has_lost_pods: false,
         oldest_starting_pod: None,

@@ -13,6 +13,7 @@ pub mod plain_pods;
 mod pods;
 pub mod protections;
 mod published;
+mod refused_pods;
 mod selected;
 mod sight;
 mod snapshot;
@@ -28,6 +29,7 @@ pub use gates::{Endpoints, GateError, GateResult, GateState, OldAnswers};
 pub use parts::{Part, Reception, Rights};
 pub use pods::{Pod, Reload, ReplicaReport};
 pub use published::{Published, versioned, watched};
+pub use refused_pods::RefusedPods;
 pub use selected::{Member, Members, Size};
 pub use sight::{Blindness, Gap, Sight};
 pub use snapshot::{

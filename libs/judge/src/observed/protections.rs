@@ -37,3 +37,19 @@ pub struct Lack {
     /// When this operator first saw it.
     pub seen_at: Timestamp,
 }
+
+/// Why a new version of a workload can get no record or no copies.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CopyObstacle {
+    /// A quota of the namespace is full.
+    Quota {
+        /// Its name.
+        name: String,
+        /// What it has no room for: `Secrets` or `ConfigMaps`.
+        kind: &'static str,
+    },
+    /// Writes take longer than the admission of a pod may.
+    SlowWrites,
+    /// The API server refuses the writes, with this answer.
+    Refusal(String),
+}

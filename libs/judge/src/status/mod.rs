@@ -17,6 +17,7 @@ mod outputs;
 mod pod_specs;
 mod pods;
 mod protection;
+mod refused_pods;
 mod requests;
 mod restart_limits;
 mod returns;

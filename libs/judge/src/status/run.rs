@@ -7,9 +7,9 @@ use quorate_crds::{DistributedConfig, head::Head};
 use quorate_resolve::Problems;
 
 use super::{
-    ConditionSet, Findings, conditions, nodes::with_nodes, with_differing_secrets, with_health,
-    with_holds, with_leftovers, with_rejected_outputs, with_releases, with_restart,
-    with_start_command, with_waiting_pods,
+    ConditionSet, Findings, conditions, nodes::with_nodes, refused_pods::with_refused_pods,
+    with_differing_secrets, with_health, with_holds, with_leftovers, with_rejected_outputs,
+    with_releases, with_restart, with_start_command, with_waiting_pods,
 };
 use crate::{
     decide::{
@@ -61,6 +61,7 @@ impl RunState<'_> {
             all = self.with_pods(all, head);
             all = with_releases(all, config, head, inputs);
             all = with_nodes(all, head, inputs);
+            all = with_refused_pods(all, inputs);
         }
         all = with_rejected_outputs(all, config, self.delivery, snapshot.published());
         with_start_command(all, config, snapshot)

@@ -18,7 +18,7 @@ const SIDECAR: &str = "quorate-sidecar";
 pub(in crate::observe) const PATIENCE: i64 = 20;
 
 /// The most configs that are kept of a pod, and the longest name that a config can have.
-const MAX_CONFIGS: usize = 32;
+pub const MAX_CONFIGS: usize = 32;
 const MAX_NAME: usize = 63;
 
 /// Whether the pod was injected for this config.
@@ -62,7 +62,8 @@ pub(in crate::observe) fn note_missing_label(pod: &mut Pod) {
         .then(|| format!("add the label {LABEL}: \"true\" to its pod template").into());
 }
 
-fn named_configs(metadata: &ObjectMeta) -> impl Iterator<Item = &str> {
+/// The configs that a pod asks for.
+pub fn named_configs(metadata: &ObjectMeta) -> impl Iterator<Item = &str> {
     let named = (metadata.annotations.as_ref()).and_then(|all| all.get(names::LABEL_CONFIG));
     named
         .into_iter()

@@ -319,6 +319,7 @@ impl Fleet {
             is_held: false,
             has_waiting_tool: false,
             protected: quorate_judge::decide::facts::ProtectedFacts::default(),
+            refused: Vec::new(),
             victims: None,
             has_lost_pods: false,
             oldest_starting_pod: None,

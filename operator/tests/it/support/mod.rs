@@ -141,6 +141,7 @@ impl Server {
             gates: quorate_operator::gates::GateClient::default(),
             notifier: quorate_operator::notify::Notifier::default(),
             refresh_volumes: false,
+            report_refused_pods: false,
             clusters: quorate_operator::clusters::Clusters::default(),
             agreements: quorate_operator::agreement::Agreements::default(),
         })

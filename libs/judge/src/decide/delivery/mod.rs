@@ -5,6 +5,7 @@
 pub mod checks;
 pub mod first_copies;
 pub mod halt;
+pub mod missing_copies;
 pub mod pin;
 pub mod replace;
 pub mod rotation;

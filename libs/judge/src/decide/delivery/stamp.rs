@@ -19,7 +19,7 @@ use quorate_resolve::workload::{Live, Source};
 use super::{
     enter,
     first_copies::Delay,
-    first_sight, follow_progress, last_progress,
+    first_sight, follow_progress, last_progress, missing_copies,
     rotation::{self, skips_a_change},
     settle_time,
     strays::Strays,
@@ -140,7 +140,7 @@ impl Restart<'_> {
         }
         let passed = self.now.duration_since(restart.since.0).unsigned_abs();
         Some(Stamp {
-            value: Some(self.stamp_of_head()).filter(|stamp| !self.would_spread_sources(stamp))?,
+            value: (self.stamp_of_head()).filter(|stamp| !self.would_spread_sources(stamp))?,
             due_in: self.settle_time().saturating_sub(passed),
         })
     }
@@ -176,9 +176,24 @@ impl Restart<'_> {
         self.head.restored.is_some() && newest.is_some_and(PodRow::was_refused) && !keeps_pods
     }
 
-    /// The stamp of an earlier version with the published content brings its pods back at once, and
-    /// keeps those that still run.
-    fn stamp_of_head(&self) -> String {
+    /// The stamp of an earlier version brings its pods back at once, and keeps those that still
+    /// run. Returns `None` if the pods of a new version would read a rejected change.
+    fn stamp_of_head(&self) -> Option<String> {
+        let (head, workload) = (self.head, self.workload);
+        if let Some(stamp) = self.stamp_with_record() {
+            Some(stamp)
+        } else if missing_copies::endanger_new_pods(head, self.inputs) {
+            let serving = missing_copies::serving_version(workload, self.inputs)?;
+            serving.template.stamp.clone()
+        } else {
+            let template = &workload.template;
+            Some(template.stamp_for(head.revision, workload.generation))
+        }
+    }
+
+    /// The stamp of the newest earlier version whose record has the published content.
+    #[must_use]
+    pub fn stamp_with_record(&self) -> Option<String> {
         let (head, workload) = (self.head, self.workload);
         let earlier = workload.versions.iter().filter(|version| {
             version.hash() == Some(&head.hash)
@@ -187,13 +202,7 @@ impl Restart<'_> {
                 && !self.misses_live_source(version)
         });
         let newest = earlier.max_by_key(|version| version.content.as_ref().map(|(_, at)| *at));
-        newest
-            .and_then(|version| version.template.stamp.clone())
-            .unwrap_or_else(|| {
-                workload
-                    .template
-                    .stamp_for(head.revision, workload.generation)
-            })
+        newest?.template.stamp.clone()
     }
 
     /// Whether an optional source has arrived that is no part of any content, such as a

@@ -13,8 +13,10 @@ use quorate_crds::{
 
 use super::{PodRow, PodTable, Timeline, Times, Verdict, proofs};
 use crate::observed::{
-    GateState, ObservedWorkload, Pod, ReplicaReport, Sight, Succession, health::Lifetime,
-    plain_pods::PlainPods, protections::Guard,
+    GateState, ObservedWorkload, Pod, RefusedPods, ReplicaReport, Sight, Succession,
+    health::Lifetime,
+    plain_pods::PlainPods,
+    protections::{CopyObstacle, Guard},
 };
 
 /// What the restarts say about the published revision.
@@ -76,6 +78,8 @@ pub struct ProtectedFacts {
     pub running_hook: Option<String>,
     /// The Unix second since which another workload works with a Secret of the last rollback.
     pub peer_has_secret_since: Option<i64>,
+    /// Why a new version can get no copies. It is looked for only while that matters.
+    pub copy_obstacle: Option<CopyObstacle>,
 }
 
 /// What the search for the desired content has found, and what must be settled before any judging.
@@ -99,6 +103,8 @@ pub enum Preliminary {
 pub struct RolloutInputs {
     /// The pods.
     pub pods: PodTable,
+    /// The controllers that lack pods, because the webhook for sidecars did not answer.
+    pub refused: Vec<RefusedPods>,
     /// The pods that had the content of the last rollback.
     pub victims: Option<PodSet>,
     /// Whether a pod has ended so lately that its successor may not exist yet.

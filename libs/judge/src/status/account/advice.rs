@@ -62,7 +62,7 @@ pub(super) enum Advice {
     RetryHeld,
     /// Another workload has stopped the change.
     SeeOtherWorkload(WorkloadRef),
-    /// The pods fail with the change of a config, which has this next step.
+    /// This next step, as that of a config with whose change the pods fail.
     Follow(String),
     /// `spec.rollout` is contradictory.
     CorrectRollout,
@@ -80,6 +80,8 @@ pub(super) enum Advice {
     RevertSources,
     /// A policy refuses the copies.
     AllowCopies,
+    /// No copies can be made, for this quota or for a webhook.
+    MakeCopiesPossible(Option<String>),
     /// The workload need not wait for its first copies.
     BeginNow,
     /// The sources cannot be rolled back, so only the user restarts pods on them.
@@ -285,6 +287,13 @@ impl Advice {
                  other value, which turns protection on again",
                 names::STAMP,
                 names::STAMP_ASIDE
+            ),
+            Self::MakeCopiesPossible(Some(quota)) => format!(
+                "correct {sources}, or make room with `kubectl edit quota {quota} -n {namespace}`"
+            ),
+            Self::MakeCopiesPossible(None) => format!(
+                "correct {sources}, or find the webhook with `kubectl get \
+                 validatingwebhookconfigurations,mutatingwebhookconfigurations`"
             ),
             Self::BeginNow => format!("to begin now, run {restart}"),
             Self::CheckAndRestart => format!("check {sources}, and then run {restart}"),

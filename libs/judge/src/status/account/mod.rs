@@ -15,6 +15,7 @@ mod events;
 mod history;
 mod pods;
 mod reading;
+mod refused_pods;
 #[cfg(test)]
 mod tests;
 mod waits;

@@ -27,6 +27,7 @@ use super::{
     About, Advice, Builder, Detail, MAX_TEXT_BYTES, PinnedSources, Reading, Terms, Told, Wait,
     advice::{after_rollback, fitting},
     history::revision_of,
+    refused_pods,
 };
 use crate::{
     Reason,
@@ -359,6 +360,7 @@ impl Facts<'_> {
             readers.without_access().filter(|note| {
                 reading.advice != Some(Advice::GrantAccess) && reading.cause.as_ref() != Some(note)
             }),
+            refused_pods::note(self.config, self.inputs, reading),
             readers.strangers(),
             secrets::waiting(self, reading, changes.first()),
             uses::awaited(self),

@@ -7,7 +7,7 @@ use super::{About, Advice, Detail, Facts, Reading, readers::Readers};
 use crate::{
     Reason,
     decide::{ApplyOutcome, BlockReason, facts::Stay, verdict::good},
-    status::{health::Troubles, rollbacks::without_output},
+    status::{account::refused_pods, health::Troubles, rollbacks::without_output},
 };
 
 /// Decides the state.
@@ -45,6 +45,7 @@ pub(super) fn read(
             "there is no earlier revision to roll back to".to_owned(),
         )),
         Reason::PodsUnready => failing(About::Pods, Advice::GrantAccess),
+        Reason::PodsRefused => refused_pods::reading(facts.config, facts.inputs),
         Reason::PodsFailing => match facts.outcome {
             ApplyOutcome::Blocked(BlockReason::Kept(kept)) => {
                 let advice = match kept.stay {

@@ -5,6 +5,7 @@
 
 mod changes;
 mod lost_node;
+mod missing_copies;
 mod notes;
 mod plain_pods;
 mod pods;

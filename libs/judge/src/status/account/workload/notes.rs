@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 
 use quorate_crds::{Account, ChangeOutcome, ChangedSource, WorkloadChange, WorkloadState};
 
-use super::{Facts, plain_pods, pods, state};
+use super::{Facts, missing_copies, plain_pods, pods, state};
 use crate::{
     decide::facts::{PodRow, words::name_list},
     status::{
         LackingSource,
-        account::{About, MAX_TEXT_BYTES, Reading},
+        account::{About, MAX_TEXT_BYTES, Reading, refused_pods},
         sources::differing_secrets,
         truncated,
     },
@@ -52,6 +52,7 @@ pub(super) fn of(
     let is_about_content = change.is_none_or(|change| !change.sources.is_empty());
     let single = [
         crate::status::returns::note(facts.head).filter(|_| is_about_content),
+        refused_pods::note(facts.config, facts.inputs, reading),
         without_rotated_secrets(facts),
         is_unattended_safe.then(|| {
             "the rollout stays halted, and a lost old pod is replaced by one of the old version"
@@ -93,9 +94,11 @@ fn without_copies(facts: &Facts<'_>) -> Option<String> {
     let plain = (facts.inputs.pods.staying_fixed())
         .filter(|row| is_protected && (row.is_current() || row.was_refused()) && !row.has_copies());
     let cause = if facts.inputs.pods.staying_fixed().any(PodRow::was_refused) {
-        ", which the API server has refused"
+        ", which the API server has refused".to_owned()
+    } else if let Some(obstacle) = &facts.inputs.protected.copy_obstacle {
+        format!(", because {}", missing_copies::because(obstacle))
     } else {
-        ""
+        String::new()
     };
     let names = name_list(plain.map(|row| row.pod.name.as_str()));
     (!names.is_empty()).then(|| {

@@ -8,6 +8,7 @@ use crate::{
     decide::{
         delivery::{
             first_copies::{Delay, changed_sources},
+            missing_copies::endanger_new_pods,
             strays::Strays,
         },
         facts::{proofs, words::name_list},
@@ -72,7 +73,9 @@ pub(super) fn with_outdated_pods(facts: &Facts<'_>) -> Option<Reading> {
 pub(super) fn note_on_strays(facts: &Facts<'_>) -> Option<String> {
     let strays = Strays::of(facts.head, facts.inputs);
     let names = name_list(strays.all().map(|pinned| pinned.pod.name.as_str()));
-    let remedy = if strays.need_a_person() {
+    let remedy = if endanger_new_pods(facts.head, facts.inputs) {
+        "and so would their successors"
+    } else if strays.need_a_person() {
         "so delete them when the workload can do without them"
     } else {
         "so Quorate replaces them one by one, as far as the other pods and a disruption budget \

@@ -5,7 +5,7 @@ use quorate_crds::{
 };
 use quorate_resolve::{ProblemKind, Problems};
 
-use super::{Facts, lost_node, plain_pods, pods, slow_start};
+use super::{Facts, lost_node, missing_copies, plain_pods, pods, slow_start};
 use crate::{
     Reason,
     decide::{
@@ -18,7 +18,7 @@ use crate::{
     observed::health::Awaited,
     status::{
         LackingSource,
-        account::{About, Advice, Detail, Reading},
+        account::{About, Advice, Detail, Reading, refused_pods},
         health::Troubles,
         protection::leak,
         rollbacks::without_output,
@@ -80,6 +80,7 @@ pub(super) fn read(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Readi
         }
         (Reason::PodsFailing | Reason::RestartFailed, _) => unwell(facts, current),
         (Reason::Invalid(_), _) if let Some(problems) = problems(facts) => refused(facts, problems),
+        (Reason::PodsRefused, _) => refused_pods::reading(facts.config, facts.inputs),
         (Reason::RestartBlocked, _) => blocked(facts),
         (Reason::SecretsDiffer, _)
             if let Some((_, other)) = facts.findings.differing_secrets.first() =>
@@ -96,7 +97,8 @@ pub(super) fn read(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Readi
     let reading = if facts.inputs.wants_no_pods() {
         at_zero(reading)
     } else {
-        lost_node::explain(facts, slow_start::explain(facts, reading))
+        let reading = lost_node::explain(facts, slow_start::explain(facts, reading));
+        missing_copies::explain(facts, reading)
     };
     let difference = differing_secrets(facts.findings);
     let needs_person = reading.state.needs_person();
