@@ -337,9 +337,32 @@ impl<D: Disk> AtomicWriter<D> {
     /// # Errors
     /// [`WriteError`]; the previous value stays.
     pub fn save(&self, name: &str, value: &impl Serialize) -> Result<(), WriteError> {
+        self.save_with_mode(name, value, 0o444)
+    }
+
+    /// Like [`Self::save`], for a value that other users must not read.
+    pub(crate) fn save_privately(
+        &self,
+        name: &str,
+        value: &impl Serialize,
+    ) -> Result<(), WriteError> {
+        self.save_with_mode(name, value, 0o400)
+    }
+
+    fn save_with_mode(
+        &self,
+        name: &str,
+        value: &impl Serialize,
+        mode: u32,
+    ) -> Result<(), WriteError> {
         // The types that are saved always serialize.
         let bytes = serde_json::to_vec(value).unwrap_or_default();
-        self.stored().replace_file(name, &bytes)
+        self.stored().replace_file(name, &bytes, mode)
+    }
+
+    /// Removes the value that was saved under a name, if there is one.
+    pub(crate) fn forget(&self, name: &str) -> Result<(), WriteError> {
+        self.stored().remove_file(name)
     }
 
     /// Loads the value that was saved under a name.

@@ -2,6 +2,7 @@
 //! results are kept, so that the same content is not checked twice.
 
 mod trials;
+pub(crate) mod way_back;
 
 use std::{
     path::{Path, PathBuf},

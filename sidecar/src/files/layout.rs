@@ -226,17 +226,35 @@ impl<D: Disk> Layout<'_, D> {
     }
 
     /// Replaces a file beside the folders, atomically.
-    pub fn replace_file(&self, name: &str, bytes: &[u8]) -> Result<(), WriteError> {
+    pub fn replace_file(&self, name: &str, bytes: &[u8], mode: u32) -> Result<(), WriteError> {
         self.make_directory()?;
-        let [path, next] = [name, &format!("{name}_tmp")].map(|name| self.directory.join(name));
+        let [path, next] = self.file_and_successor(name);
         if next.exists() {
             self.remove(&next)?;
         }
-        self.write_file(&next, &Content::Bytes(bytes), 0o444)?;
+        if let Err(error) = self.write_file(&next, &Content::Bytes(bytes), mode) {
+            // The disk may be full: make room.
+            let _ = self.remove(&next);
+            return Err(error);
+        }
         self.sync(&next)?;
         self.disk
             .rename(&next, &path)
             .map_err(io_error("rename", &path))
+    }
+
+    /// Removes such a file, and what an interrupted replacement has left of it.
+    pub fn remove_file(&self, name: &str) -> Result<(), WriteError> {
+        for path in self.file_and_successor(name) {
+            if path.exists() {
+                self.remove(&path)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn file_and_successor(&self, name: &str) -> [PathBuf; 2] {
+        [name, &format!("{name}_tmp")].map(|name| self.directory.join(name))
     }
 
     fn sync(&self, path: &Path) -> Result<(), WriteError> {

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use quorate_crds::CONFIRMATION_SECONDS;
 use tokio::time::Instant;
 
@@ -44,6 +44,20 @@ impl Confirmation {
     pub fn end(&self) -> Option<Instant> {
         self.last
             .map(|(_, end)| self.retry_at.map_or(end, |at| at.max(end)))
+    }
+
+    /// The same by the clock of the node, which a restart of the sidecar does not reset.
+    pub fn end_on_node(&self) -> Option<Timestamp> {
+        let left = self.end()?.saturating_duration_since(Instant::now());
+        Timestamp::now().checked_add(left).ok()
+    }
+
+    /// Goes on with a confirmation whose end an earlier sidecar has saved.
+    pub fn resume(&mut self, confirmed_at: Timestamp, end_on_node: Timestamp) {
+        let limit = SignedDuration::from_secs(CONFIRMATION_SECONDS);
+        let left = end_on_node.duration_since(Timestamp::now());
+        let left = left.clamp(SignedDuration::ZERO, limit).unsigned_abs();
+        self.last = Some((confirmed_at, Instant::now() + left));
     }
 
     /// Has a return that failed tried again after this time.

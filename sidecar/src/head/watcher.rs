@@ -6,6 +6,8 @@
 //! Otherwise the session ends. It also ends when the watch breaks, misses a change, or shows an
 //! older revision than a read did: only another quorum read may take the pod back to an older one.
 
+mod restarts;
+
 use std::{
     future, iter,
     ops::ControlFlow::{self, Break, Continue},
@@ -69,6 +71,8 @@ pub struct HeadWatcher<D> {
     confirmation: Confirmation,
     /// The head, while the pod has a candidate that it may have to leave without an API server.
     way_back: Option<(ContentRef, Arc<Head>)>,
+    /// The metadata of the head that is saved for the next sidecar as its way back.
+    saved_head: Option<ObjectMeta>,
     /// The head, while the pod waits for the operator to choose its first files.
     undecided: Option<(ContentRef, Arc<Head>)>,
     /// When that wait began.
@@ -114,6 +118,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             has_canary: false,
             confirmation: Confirmation::default(),
             way_back: None,
+            saved_head: None,
             undecided: None,
             wait_start: None,
             wait_end: None,
@@ -128,6 +133,7 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
     /// Watches forever; with `--once`, until the first set is active.
     pub async fn run(mut self) {
         self.content.recover().await;
+        Box::pin(self.recover_way_back()).await;
         let mut end = SessionEnd::Other;
         loop {
             self.record_progress();
@@ -201,7 +207,9 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
             config = self.config,
             "no operator has confirmed the candidate in time; returning to the published files"
         );
-        if let Err(error) = Box::pin(self.reconcile(&own, &head)).await {
+        let result = Box::pin(self.reconcile(&own, &head)).await;
+        self.forget_way_back_after(&result).await;
+        if let Err(error) = result {
             self.handle_error(&error);
             // A full disk may pass, and no read may come that repeats this.
             self.way_back = Some((own, head));
@@ -449,14 +457,14 @@ impl<D: Disk + Send + Sync + 'static> HeadWatcher<D> {
         self.shared.lamport.observe(head.lamport);
         self.content.set_freshness(&head.freshness).await;
         self.next_read_at = self.next_read_at.min(self.regular_read());
-        let uid = secret.uid().unwrap_or_default();
-        let content = ContentRef {
-            uid,
-            revision: head.revision,
-            hash: head.hash.clone(),
-        };
+        let content = content_of(secret, &head);
         self.settled = None;
-        match self.reconcile(&content, &Arc::new(head)).await {
+        let result = self.reconcile(&content, &Arc::new(head)).await;
+        self.forget_way_back_after(&result).await;
+        if result.is_ok() {
+            Box::pin(self.save_way_back(secret)).await;
+        }
+        match result {
             Ok(()) if self.content.checks_again() => {
                 self.next_read_at = self.shared.health.now() + self.backoff.next_delay();
             }
@@ -643,6 +651,15 @@ where
         _ => None,
     };
     iter::from_fn(next).last()
+}
+
+/// The content that a published Secret has itself.
+fn content_of(secret: &Secret, head: &Head) -> ContentRef {
+    ContentRef {
+        uid: secret.uid().unwrap_or_default(),
+        revision: head.revision,
+        hash: head.hash.clone(),
+    }
 }
 
 /// The resource version as a number: the versions of one object rise.

@@ -26,3 +26,4 @@ mod startup;
 mod subscribers;
 mod support;
 mod volumes;
+mod way_back;
