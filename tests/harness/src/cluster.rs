@@ -89,6 +89,7 @@ pub struct Cluster {
     /// The URLs of etcd's members.
     pub etcd_urls: Vec<String>,
     api_server_flags: &'static [&'static str],
+    controller_manager_flags: Vec<String>,
     etcd_arguments: Vec<Vec<String>>,
     /// The machine that the node runs in.
     machine: Option<Arc<Machine>>,
@@ -179,6 +180,7 @@ impl Cluster {
             scheduler: None,
             etcd_urls: Vec::new(),
             api_server_flags: options.api_server_flags,
+            controller_manager_flags: Vec::new(),
             etcd_arguments: Vec::new(),
             machine,
             folder,
@@ -655,7 +657,8 @@ impl Cluster {
             format!("--root-ca-file={}", file("ca.crt")),
             "--use-service-account-credentials=true".into(),
         ]);
-        arguments.extend(flags.iter().map(ToString::to_string));
+        self.controller_manager_flags = flags.iter().map(ToString::to_string).collect();
+        arguments.extend(self.controller_manager_flags.clone());
         let log = self.folder().join("kcm.log");
         let manager = Process::start(&program, &arguments, &[], &log)?;
         let account = wait_for("the default service account", || async {
@@ -664,6 +667,19 @@ impl Cluster {
         });
         account.await.with_context(|| tail(&manager.output()))?;
         self.controller_manager = Some(manager);
+        Ok(())
+    }
+
+    /// Starts the controller manager and the scheduler again, if the cluster has them.
+    pub(crate) async fn restart_controllers(&mut self) -> Result<()> {
+        if self.controller_manager.take().is_some() {
+            let flags = self.controller_manager_flags.clone();
+            let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
+            self.start_controller_manager(&flags).await?;
+        }
+        if self.scheduler.take().is_some() {
+            self.scheduler = Some(self.start_scheduler(&binaries("node")?)?);
+        }
         Ok(())
     }
 

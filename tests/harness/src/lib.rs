@@ -18,6 +18,7 @@ pub mod members;
 pub mod names;
 pub mod node;
 pub mod objects;
+pub mod outage;
 pub mod pages;
 pub mod ports;
 pub mod process;
