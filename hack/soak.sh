@@ -65,7 +65,8 @@ soak CORRECTIONS=50 quorate-tests protection::releases::helm_fails protection::a
 soak UPGRADE_FROM=oldest quorate-tests helm_upgrade::
 soak "$seed" quorate-tour released::guides
 soak "$seed" quorate-tour node_service::
-soak "$seed" quorate-tests watchers::compared:: node::releases:: node::starts:: node::nodes::
+soak "$seed" quorate-tests watchers::compared:: node::releases:: node::starts:: node::nodes:: \
+  node::outages::
 soak REQUESTS=5000 quorate-sim-api-server cluster::
 target/debug/with-cluster --node python3 -B -m unittest discover -v tests/spring -p test_spring.py ||
   failed+=(tests/spring)

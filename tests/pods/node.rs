@@ -5,6 +5,8 @@ mod limits;
 mod logs;
 mod migration;
 mod nodes;
+mod outages;
+mod quotas;
 mod releases;
 mod sharing;
 mod starts;
@@ -124,6 +126,18 @@ impl TestApp {
         let path = quorate_harness::programs::path_of("kubectl-quorate").unwrap();
         let args: Vec<_> = line.split(' ').chain(["-n", &self.namespace]).collect();
         quorate_harness::cluster::kubectl(&path, &cluster.kubeconfig(0), &args).unwrap()
+    }
+
+    /// Runs the plugin's `status --exit-code`. Returns whether that succeeds, and what it prints.
+    fn is_green(&self, cluster: &Cluster, subject: &str) -> (bool, String) {
+        let path = quorate_harness::programs::path_of("kubectl-quorate").unwrap();
+        let output = std::process::Command::new(path)
+            .env("KUBECONFIG", cluster.kubeconfig(0))
+            .args(["status", subject, "--exit-code", "-n", &self.namespace])
+            .output()
+            .unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        (output.status.success(), text)
     }
 
     fn get(&self, cluster: &Cluster, args: &[&str]) -> Result<Value, String> {
