@@ -82,8 +82,8 @@ make "${twins[@]}" || failed+=("make ${twins[*]}")
 # The same with bad settings.
 twins=(twins SEEDS=30 "FROM=$((10000000000 + ${twins[2]#FROM=}))")
 make "${twins[@]}" || failed+=("make ${twins[*]}")
-# Starts during a change, and then lost nodes.
-for _ in starts nodes; do
+# Starts during a change, lost nodes, and then outages of the API server for both ways of delivery.
+for _ in starts nodes outages outages-with-sidecars; do
   twins=(twins SEEDS=40 "FROM=$((10000000000 + ${twins[2]#FROM=}))")
   make "${twins[@]}" || failed+=("make ${twins[*]}")
 done

@@ -1,20 +1,20 @@
 //! Watches the pods and configs of all namespaces, and hands each to the twin that it belongs to.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api, Client,
     api::{ApiResource, DynamicObject},
-    runtime::{
-        WatchStreamExt,
-        watcher::{self, Event},
-    },
+    runtime::watcher::{self, Event},
 };
 use parking_lot::Mutex;
 use quorate_crds::DistributedConfig;
-use tokio::task::JoinSet;
+use tokio::{task::JoinSet, time::sleep};
+
+/// The pause after an error. It does not grow, so that the news are current soon after an outage.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 pub enum News {
     Pod(DynamicObject),
@@ -57,14 +57,17 @@ impl Feed {
 async fn watch(client: Client, resource: ApiResource, inboxes: Inboxes) {
     let is_pod = resource.kind == "Pod";
     let api: Api<DynamicObject> = Api::all_with(client, &resource);
-    let events = watcher::watcher(api, watcher::Config::default()).default_backoff();
-    let mut events = events.boxed();
+    let mut events = watcher::watcher(api, watcher::Config::default()).boxed();
     while let Some(event) = events.next().await {
         let (object, news): (_, fn(DynamicObject) -> News) = match event {
             Ok(Event::Apply(pod) | Event::InitApply(pod)) if is_pod => (pod, News::Pod),
             Ok(Event::Apply(config) | Event::InitApply(config)) => (config, News::Config),
             Ok(Event::Delete(pod)) if is_pod => (pod, News::PodGone),
-            _ => continue,
+            Ok(_) => continue,
+            Err(_) => {
+                sleep(RETRY_PAUSE).await;
+                continue;
+            }
         };
         let namespace = object.metadata.namespace.clone().unwrap_or_default();
         if let Some(inbox) = inboxes.lock().get_mut(&namespace) {

@@ -3,6 +3,7 @@
 
 mod api;
 mod audit;
+mod batches;
 mod configs;
 mod container;
 mod crowd;
@@ -18,6 +19,7 @@ mod manifests;
 mod play;
 mod pod;
 mod pod_status;
+mod rendezvous;
 mod report;
 mod scenario;
 mod server;
@@ -31,12 +33,14 @@ use std::{fs, path::PathBuf, process::ExitCode, time::Duration};
 
 use anyhow::{Context, Result};
 use clap::Parser;
-use futures::{StreamExt, stream};
+use futures::{StreamExt, future, stream};
 use quorate_harness::{cluster::root, programs};
 use tokio::time::sleep;
 
+use batches::Batch;
+use rendezvous::Rendezvous;
 use report::Outcome;
-use scenario::{Event, Scenario};
+use scenario::Scenario;
 use site::Site;
 
 /// The first scenarios start one after the other, so that their load does not come at once.
@@ -88,7 +92,7 @@ async fn main() -> Result<ExitCode> {
     let options = Options::parse();
     if let Some(size) = options.crowd {
         crowd::measure(
-            &Site::start(&options.operator()?).await?,
+            &Site::start(&options.operator()?, None).await?,
             size,
             &options.part,
         )
@@ -105,20 +109,18 @@ async fn main() -> Result<ExitCode> {
         scenarios.for_each(|scenario| print!("{scenario}"));
         return Ok(ExitCode::SUCCESS);
     }
-    // A stopped operator is away for all its workloads, so these get a control plane of their own.
-    let (stopping, others): (Vec<_>, _) =
-        scenarios.partition(|scenario| scenario.has(Event::OperatorStop));
-    // A start blocks this task, so no scenario is played before both have ended.
-    let sites = tokio::try_join!(site_for(&options, &others), site_for(&options, &stopping))?;
-    let (others, stopping) = tokio::join!(
-        run(&options, sites.0, others),
-        run(&options, sites.1, stopping)
-    );
     let (mut outcomes, mut errors) = (Vec::new(), 0);
-    for result in others.into_iter().chain(stopping) {
-        match result {
-            Ok(outcome) => outcomes.push(outcome),
-            Err(_) => errors += 1,
+    for round in batches::rounds(scenarios, options.at_once.into()) {
+        // A start blocks this task, so no scenario is played before all have ended.
+        let sites = round.iter().map(|batch| site_for(&options, batch));
+        let sites = future::try_join_all(sites).await?;
+        let runs = sites.iter().zip(round);
+        let runs = runs.map(|(site, batch)| run(&options, site, batch));
+        for result in future::try_join_all(runs).await?.into_iter().flatten() {
+            match result {
+                Ok(outcome) => outcomes.push(outcome),
+                Err(_) => errors += 1,
+            }
         }
     }
     print!("\n{}", report::tables(&outcomes));
@@ -129,33 +131,30 @@ async fn main() -> Result<ExitCode> {
     Ok(ExitCode::from(u8::from(has_failed)))
 }
 
-/// Starts a control plane, unless there are no scenarios for it.
-async fn site_for(options: &Options, scenarios: &[Scenario]) -> Result<Option<Site>> {
-    if scenarios.is_empty() {
-        return Ok(None);
-    }
-    Site::start(&options.operator()?).await.map(Some)
+async fn site_for(options: &Options, batch: &Batch) -> Result<Site> {
+    let rendezvous = batch.outage.map(|_| Rendezvous::of(&batch.scenarios));
+    Site::start(&options.operator()?, rendezvous).await
 }
 
 /// Runs scenarios on one control plane.
-async fn run(
-    options: &Options,
-    site: Option<Site>,
-    scenarios: Vec<Scenario>,
-) -> Vec<Result<Outcome>> {
-    let Some(site) = &site else {
-        return Vec::new();
-    };
-    let plays = (0..).zip(scenarios).map(|(index, scenario)| async move {
-        if index < u32::from(options.at_once) {
-            sleep(START_INTERVAL * index).await;
-        }
-        let seed = scenario.seed;
-        let outcome = run_one(options, site, scenario).await;
-        outcome.inspect_err(|error| println!("seed {seed} could not be played: {error:#}"))
-    });
+async fn run(options: &Options, site: &Site, batch: Batch) -> Result<Vec<Result<Outcome>>> {
+    let plays = (0..)
+        .zip(batch.scenarios)
+        .map(|(index, scenario)| async move {
+            if index < u32::from(options.at_once) {
+                sleep(START_INTERVAL * index).await;
+            }
+            let seed = scenario.seed;
+            let outcome = run_one(options, site, scenario).await;
+            if let Some(rendezvous) = &site.rendezvous {
+                rendezvous.arrive(seed);
+            }
+            outcome.inspect_err(|error| println!("seed {seed} could not be played: {error:#}"))
+        });
     let plays = stream::iter(plays).buffer_unordered(options.at_once.into());
-    plays.collect().await
+    let plays = async { Ok(plays.collect().await) };
+    let (results, ()) = tokio::try_join!(plays, site.play_outage(batch.outage))?;
+    Ok(results)
 }
 
 async fn run_one(options: &Options, site: &Site, scenario: Scenario) -> Result<Outcome> {

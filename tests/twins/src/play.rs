@@ -1,5 +1,7 @@
 //! Plays a scenario: both twins get the same events at the same time.
 
+mod outage;
+
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -81,6 +83,7 @@ pub async fn play(site: &Site, scenario: &Scenario) -> Result<History> {
 impl<'a> Play<'a> {
     async fn all(&mut self) -> Result<History> {
         self.set_up().await?;
+        self.await_turn().await?;
         let rest_limit = (self.scenario.config).map_or(REST_LIMIT, |_| CONFIG_REST_LIMIT);
         for step in &self.scenario.steps {
             match step.pause {
@@ -278,6 +281,7 @@ impl<'a> Play<'a> {
             Event::CanaryLoss => self.delete_canary().await?,
             Event::Recreation => self.recreate().await?,
             Event::Refusal { seconds: length } => self.refuse_pods(seconds(length)).await?,
+            Event::ApiOutage(outage) => self.lose_api_server(outage).await?,
             Event::OperatorStop => {
                 let is_stopped = |play: &Self| play.site.stop_operator();
                 self.until(REST_LIMIT, is_stopped).await?;
@@ -496,6 +500,8 @@ async fn disturb(
     match event {
         Event::Replace => twin.replace(version).await?,
         Event::Restart => twin.restart().await?,
+        Event::FullQuota => twin.fill_quota().await?,
+        Event::QuotaLifted => twin.lift_quota().await?,
         Event::Scale { replicas } => twin.patch_spec(json!({"replicas": replicas})).await?,
         Event::UnusedKey => twin.write_unused_key(version).await?,
         Event::Revocation => twin.world.oldest_password = content.password,

@@ -40,6 +40,8 @@ pub struct Pod {
     is_cut_off: bool,
     /// The uid of its Job.
     pub job: Option<String>,
+    /// The token of its sidecar.
+    pub token: Option<String>,
     started_on: Option<u32>,
     /// When the kubelet next updates the files of the volumes.
     pub refresh_at: Option<Time>,
@@ -84,6 +86,7 @@ impl Pod {
             lost_at: None,
             is_cut_off: false,
             job: object.labels().get(JOB_LABEL).cloned(),
+            token: None,
             started_on: None,
             refresh_at: None,
             has_stopped: false,
@@ -117,7 +120,14 @@ impl Pod {
         let (now, marked_at) = (time::now(), outage.start + NODE_GRACE);
         self.is_cut_off = outage.contains(&now);
         self.lost_at = (self.is_cut_off && now >= marked_at).then_some(marked_at);
-        if let Some(reader) = self.reader.as_mut().filter(|_| self.is_cut_off) {
+        if self.is_cut_off {
+            self.stop_sidecar();
+        }
+    }
+
+    /// Ends its sidecar. The next one starts as soon as its node can be reached.
+    pub fn stop_sidecar(&mut self) {
+        if let Some(reader) = &mut self.reader {
             reader.stop_sidecar();
         }
     }
@@ -141,18 +151,31 @@ impl Pod {
         self.reader.as_ref()?.files()
     }
 
+    /// Returns its reader if a sidecar is due.
+    fn due_sidecar(&self) -> Option<&Reader> {
+        let is_due = |reader: &&Reader| reader.awaits_sidecar() && self.is_on_live_node();
+        self.reader.as_ref().filter(is_due)
+    }
+
+    /// Gets a token if its first sidecar is due.
+    pub async fn mount_token(&mut self, namespace: &Namespace) -> Result<()> {
+        if self.token.is_none() && self.due_sidecar().is_some() {
+            self.token = configs::sidecar::token(namespace, self).await?;
+        }
+        Ok(())
+    }
+
     /// Starts its sidecar if it has one that is due.
-    pub async fn start_sidecar(
+    pub fn start_sidecar(
         &mut self,
         namespace: &Namespace,
         api_server: &kube::Config,
     ) -> Result<()> {
-        let is_due = |reader: &&Reader| reader.awaits_sidecar() && self.is_on_live_node();
-        let Some(reload) = self.reader.as_ref().filter(is_due).map(|due| due.reload) else {
+        let Some(reload) = self.due_sidecar().map(|due| due.reload) else {
             return Ok(());
         };
         let directory = self.reader.as_mut().and_then(Reader::take_directory);
-        let sidecar = Sidecar::start(namespace, api_server, self, (reload, directory)).await?;
+        let sidecar = Sidecar::start(namespace, api_server, self, (reload, directory))?;
         if let (Some(reader), Some(sidecar)) = (&mut self.reader, sidecar) {
             reader.attach(sidecar);
         }
@@ -189,7 +212,7 @@ impl Pod {
             return self.start(namespace, scenario, world).await;
         }
         if self.refresh_at.take_if(|due| now >= *due).is_some() {
-            self.reload(namespace).await?;
+            self.reload(namespace, world).await?;
         }
         let Some(run) = self.container.run().copied() else {
             self.container.back_off(now);
@@ -231,7 +254,7 @@ impl Pod {
         let is_due = self.refresh_at.take_if(|due| now >= *due).is_some();
         let mut written = None;
         if reader.has_volumes() && (is_due || reader.files().is_none()) {
-            written = self.read(namespace).await?;
+            written = self.read(namespace, world).await?;
         }
         if let Some(reader) = &mut self.reader {
             if let Some(content) = written {
@@ -255,7 +278,7 @@ impl Pod {
     ) -> Result<()> {
         let read = match &self.reader {
             Some(reader) => reader.files(),
-            None => self.read(namespace).await?,
+            None => self.read(namespace, world).await?,
         };
         let now = time::now();
         self.content = read.or(self.content);
@@ -264,7 +287,9 @@ impl Pod {
         let is_first_member = matches!(workload.kind, Kind::StatefulSet { first_ordinal, .. }
             if self.name == format!("{APP}-{first_ordinal}"));
         match read {
-            None if has_volumes => self.container.fail_to_start(State::Creating, now),
+            None if has_volumes || world.lacks_api_server() => {
+                self.container.fail_to_start(State::Creating, now);
+            }
             Some(content) if content.flaw != Some(Flaw::Uncreatable) => {
                 let first_start = self.container.first_start.unwrap_or(now);
                 let run = Run {
@@ -285,15 +310,23 @@ impl Pod {
         Ok(())
     }
 
-    async fn reload(&mut self, namespace: &Namespace) -> Result<()> {
-        let read = self.read(namespace).await?;
+    async fn reload(&mut self, namespace: &Namespace, world: &World) -> Result<()> {
+        let read = self.read(namespace, world).await?;
         if let (State::Running(run), Some(content)) = (&mut self.container.state, read) {
             (run.content, self.content) = (content, read);
         }
         Ok(())
     }
 
-    async fn read(&self, namespace: &Namespace) -> Result<Option<Content>> {
+    async fn read(&self, namespace: &Namespace, world: &World) -> Result<Option<Content>> {
+        if let Some(cached) = world.cached_sources {
+            // Copies never change, so the cache has what the pod has read before.
+            return Ok(if self.has_copy() {
+                self.content
+            } else {
+                Some(cached)
+            });
+        }
         let SourceNames {
             settings,
             login,

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use quorate_harness::outage::Outage;
+
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scenario {
     pub seed: u64,
@@ -288,6 +290,38 @@ pub enum Event {
     },
     /// The operator is killed. The next events do not wait for its return.
     OperatorStop,
+    /// The API server is away. The next events wait until the pods have got over that.
+    ApiOutage(ApiOutage),
+    /// A quota leaves no room for a further Secret.
+    FullQuota,
+    /// That quota is removed.
+    QuotaLifted,
+}
+
+/// An outage of the API server, and what it does to the pods of one scenario.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct ApiOutage {
+    pub shared: SharedOutage,
+    /// How long after its end kubelet reports again.
+    pub report_seconds: u64,
+    /// The applications that exit during it, as after a lost election.
+    pub exits: Exits,
+    pub restarts_sidecars: bool,
+}
+
+/// The part of an outage that is the same for all scenarios on a control plane.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct SharedOutage {
+    pub kind: Outage,
+    pub seconds: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Exits {
+    Nobody,
+    /// A pod with the newest content, or else the oldest one.
+    Canary,
+    Everybody,
 }
 
 /// A pod that reads the config beside the workload.
@@ -398,6 +432,13 @@ impl Scenario {
     pub fn has_start_with_change(&self) -> bool {
         self.workload.releases.settings == Delivery::Checksum
             || (self.events()).any(|event| matches!(event, Event::Restart | Event::Guest(_)))
+    }
+
+    pub fn api_outage(&self) -> Option<ApiOutage> {
+        self.events().find_map(|event| match event {
+            Event::ApiOutage(outage) => Some(outage),
+            _ => None,
+        })
     }
 
     pub fn has_deploy(&self) -> bool {

@@ -20,12 +20,15 @@ use quorate_harness::{
     process::Process,
 };
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use crate::{
     audit::Audit,
     feed::Feed,
     gate,
     manifests::NODES,
+    rendezvous::{Phase, Rendezvous},
+    scenario::SharedOutage,
     time::{self, TIME_SCALE, Time, seconds},
 };
 
@@ -42,7 +45,7 @@ const API_SERVER_FLAGS: &[&str] = &[
 /// are raised, because one scenario must not wait for the others.
 const CONTROLLER_FLAGS: &[&str] = &[
     "--controllers=deployment,replicaset,statefulset,daemonset,disruption,garbagecollector,\
-     serviceaccount",
+     serviceaccount,resourcequota",
     "--kube-api-qps=500",
     "--kube-api-burst=1000",
     "--concurrent-deployment-syncs=20",
@@ -60,10 +63,12 @@ pub struct Site {
     /// How a further client reaches the API server.
     pub api_server: kube::Config,
     pub feed: Feed,
+    /// Where its scenarios meet, if it has an outage.
+    pub rendezvous: Option<Rendezvous>,
     launch: Launch,
     operator: Mutex<Operator>,
     audit: Mutex<Audit>,
-    _cluster: Cluster,
+    cluster: tokio::sync::Mutex<Cluster>,
 }
 
 struct Operator {
@@ -91,7 +96,7 @@ impl Launch {
 }
 
 impl Site {
-    pub async fn start(program: &Path) -> Result<Self> {
+    pub async fn start(program: &Path, rendezvous: Option<Rendezvous>) -> Result<Self> {
         let options = Options {
             api_server_flags: API_SERVER_FLAGS,
             ..Options::default()
@@ -103,9 +108,15 @@ impl Site {
             let node = json!({"metadata": {"name": name}});
             cluster.create("/api/v1/nodes", &node.to_string())?;
         }
+        let mut arguments = install_chart(&cluster)?;
+        if rendezvous.is_some() {
+            // An outage costs the operator its Lease, as it does in a real cluster.
+            arguments.push("--leader-elect".to_owned());
+            arguments.push(format!("--leader-elect-namespace={SYSTEM}"));
+        }
         let launch = Launch {
             program: program.to_owned(),
-            arguments: install_chart(&cluster)?,
+            arguments,
             kubeconfig: cluster.kubeconfig_of("quorate-system:quorate-operator")?,
             log: cluster.folder().join("operator.log"),
         };
@@ -124,8 +135,24 @@ impl Site {
                 stops: Vec::new(),
             }),
             audit: Mutex::new(Audit::open(&cluster.api_servers[0].log)?),
-            _cluster: cluster,
+            rendezvous,
+            cluster: cluster.into(),
         })
+    }
+
+    /// Takes the API server away when all scenarios are ready for that, and brings it back.
+    pub async fn play_outage(&self, outage: Option<SharedOutage>) -> Result<()> {
+        let (Some(outage), Some(rendezvous)) = (outage, &self.rendezvous) else {
+            return Ok(());
+        };
+        rendezvous.all_arrived().await;
+        let mut cluster = self.cluster.lock().await;
+        cluster.begin_outage(outage.kind);
+        rendezvous.enter(Phase::During);
+        sleep(seconds(outage.seconds)).await;
+        cluster.end_outage().await?;
+        rendezvous.enter(Phase::After);
+        Ok(())
     }
 
     /// Kills the operator, unless it has only just returned. Returns whether it is away now.

@@ -229,6 +229,20 @@ impl<'a> Twin<'a> {
         Ok(())
     }
 
+    /// Creates a quota that allows no more Secrets than exist.
+    pub async fn fill_quota(&self) -> Result<()> {
+        let secrets = self.namespace.get("secrets").await?;
+        let count = manifests::items(&secrets["items"]).count();
+        let quota = json!({"metadata": {"name": APP}, "spec": {"hard": {"secrets": count}}});
+        let created = self.namespace.create("resourcequotas", &quota).await;
+        created.map(drop)
+    }
+
+    pub async fn lift_quota(&self) -> Result<()> {
+        let path = format!("resourcequotas/{APP}");
+        self.namespace.delete(&path, &Value::Null).await.map(drop)
+    }
+
     /// Whether the status describes the present sources, and the operator is not working on them.
     pub fn is_operator_done(&self) -> bool {
         let observed = self.status["observedSources"].as_object();
@@ -253,7 +267,10 @@ impl<'a> Twin<'a> {
                 News::Config(mut config) => self.status = config.data["status"].take(),
             }
         }
-        self.schedule().await?;
+        let has_api_server = !self.world.lacks_api_server();
+        if has_api_server {
+            self.schedule().await?;
+        }
         if let Some(server) = &mut self.server {
             self.world.of_server = Some(server.step(&self.namespace).await?.into_iter().collect());
         }
@@ -264,8 +281,10 @@ impl<'a> Twin<'a> {
         let ready = self.pods.iter().filter(|pod| pod.container.is_ready);
         self.world.has_formed |= ready.count() >= self.scenario.workload.replicas;
         for pod in self.pods.iter_mut().chain(&mut self.guests) {
-            pod.start_sidecar(&self.namespace, &self.site.api_server)
-                .await?;
+            if has_api_server {
+                pod.mount_token(&self.namespace).await?;
+            }
+            pod.start_sidecar(&self.namespace, &self.site.api_server)?;
             pod.advance(&self.namespace, self.scenario, &mut self.world)
                 .await?;
         }
@@ -277,8 +296,10 @@ impl<'a> Twin<'a> {
             guests: self.guests.iter().map(Pod::view).collect(),
             status: Status::read(&self.status),
         });
-        for pod in self.pods.iter_mut().chain(&mut self.guests) {
-            pod.report(&self.namespace).await?;
+        if has_api_server {
+            for pod in self.pods.iter_mut().chain(&mut self.guests) {
+                pod.report(&self.namespace).await?;
+            }
         }
         self.pods.retain(|pod| !pod.is_gone);
         Ok(())

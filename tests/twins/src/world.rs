@@ -35,6 +35,10 @@ pub struct World {
     pub leader: String,
     /// The passwords that a client's server accepts now: one, or none while it restarts.
     pub of_server: Option<Vec<u32>>,
+    /// While kubelet is without the API server: what its cache has of the sources.
+    pub cached_sources: Option<Content>,
+    /// When an election was lost. Until it can be won again, later runs are not ready.
+    pub election_lost_at: Option<Time>,
 }
 
 /// One run of an application's process.
@@ -72,6 +76,10 @@ impl World {
             None => true,
         };
         now >= self.database_back_at && password >= self.oldest_password && is_known
+    }
+
+    pub const fn lacks_api_server(&self) -> bool {
+        self.cached_sources.is_some()
     }
 
     /// Returns when the last trouble ends that ends by itself.
@@ -121,7 +129,8 @@ impl World {
         let lacks_database = application.database == DatabaseUse::InProbe
             && !self.accepts(run.content.password, now);
         let lacks_quorum = self.has_formed && self.running_pods < application.needed_pods();
-        let is_stuck = run.content.flaw == Some(Flaw::NeverReady);
+        let awaits_election = self.election_lost_at.is_some_and(|lost| run.since >= lost);
+        let is_stuck = run.content.flaw == Some(Flaw::NeverReady) || awaits_election;
         match application.role {
             Role::Worker { recycle_seconds } if age >= seconds(recycle_seconds) => {
                 Behaviour::Exits(0)

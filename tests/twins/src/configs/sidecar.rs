@@ -39,14 +39,14 @@ pub struct Sidecar {
 }
 
 impl Sidecar {
-    /// Starts the sidecar of a pod. Returns `None` if the pod is gone.
-    pub async fn start(
+    /// Starts the sidecar of a pod. Returns `None` if the pod has no token.
+    pub fn start(
         namespace: &Namespace,
         api_server: &kube::Config,
         pod: &Pod,
         (reload, directory): (Reload, Option<TempDir>),
     ) -> Result<Option<Self>> {
-        let Some(token) = token(namespace, pod).await? else {
+        let Some(token) = pod.token.clone() else {
             return Ok(None);
         };
         let mut access = api_server.clone();
@@ -100,7 +100,8 @@ impl Sidecar {
 }
 
 /// Requests the token that kubelet would mount, so that the pod's roles and the policies apply.
-async fn token(namespace: &Namespace, pod: &Pod) -> Result<Option<String>> {
+/// Returns `None` if the pod is gone.
+pub async fn token(namespace: &Namespace, pod: &Pod) -> Result<Option<String>> {
     let owner = json!({"apiVersion": "v1", "kind": "Pod", "name": pod.name, "uid": pod.uid});
     let request = json!({"spec": {"boundObjectRef": owner}});
     let path = format!("serviceaccounts/{APP}/token");

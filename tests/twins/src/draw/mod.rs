@@ -4,6 +4,7 @@ mod configs;
 mod deploys;
 pub mod halts;
 mod nodes;
+mod outages;
 mod releases;
 mod starts;
 mod trials;
@@ -50,6 +51,9 @@ fn only_if(is_possible: bool, weight: u64) -> u64 {
 }
 
 pub fn scenario(seed: u64) -> Scenario {
+    if seed >= outages::FIRST_SEED {
+        return outages::scenario(&Dice(Random::from_seed(&format!("outages {seed}"))), seed);
+    }
     if seed >= nodes::FIRST_SEED {
         return nodes::scenario(&Dice(Random::from_seed(&format!("nodes {seed}"))), seed);
     }

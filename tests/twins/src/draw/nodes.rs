@@ -1,4 +1,4 @@
-//! What the highest seeds draw: a node that is lost at any moment of a change, and may come back.
+//! What the next seeds draw: a node that is lost at any moment of a change, and may come back.
 
 use super::{Dice, configs::WARM_UP, starts::quiet, trials::after};
 use crate::{

@@ -3,6 +3,7 @@
 mod canary;
 mod configs;
 mod endings;
+mod outages;
 mod releases;
 mod sources;
 mod starts;
@@ -92,6 +93,10 @@ pub enum Violation {
     PasswordLost,
     /// The bad settings of a Canary were on several pods at once.
     BadChangeSpreads,
+    /// A canary has kept bad settings although no operator could confirm its step.
+    CanaryOutlastsOutage,
+    /// A protected Deployment has lost a healthy pod to one with bad settings.
+    HealthyPodReplaced,
     /// The only serving pod has got bad settings in place of a lost canary.
     LastPodTaken,
     /// `Ready` has stayed True while bad settings kept all pods from serving.
@@ -132,6 +137,8 @@ impl Violation {
             | Self::RotationBlocked => Invariant::GoodChange,
             Self::BadChangeStays
             | Self::BadChangeSpreads
+            | Self::CanaryOutlastsOutage
+            | Self::HealthyPodReplaced
             | Self::LastPodTaken
             | Self::HaltLeaks
             | Self::CanaryTooLarge => Invariant::BadChange,
@@ -153,6 +160,7 @@ pub fn violations(scenario: &Scenario, history: &History) -> Vec<Violation> {
     let mut found = End::of(scenario, history).violations();
     found.extend(longer_downtime(scenario, history));
     found.extend(sources::too_many_pods(scenario, history));
+    found.extend(outages::violation(scenario, history));
     if let Some(config) = scenario.config {
         found.extend(configs::violations(scenario, config, history));
         found.extend(starts::violations(scenario, history));
