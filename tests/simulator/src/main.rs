@@ -7,6 +7,7 @@
 mod checks;
 mod child;
 mod cluster;
+mod control_plane;
 mod dice;
 mod faults;
 mod link;

@@ -52,6 +52,7 @@ impl World {
             .partitions
             .get(&(link.name().to_owned(), cluster));
         let held_up = partition.map_or(Duration::ZERO, |end| end.saturating_sub(now()));
+        let held_up = held_up.max(self.control_plane.frozen_for());
         held_up + Duration::from_micros(300) + dice::up_to(self.faults.latency)
     }
 
@@ -97,6 +98,10 @@ impl World {
             }
             return self.fail(&mut call);
         };
+        if let Some(status) = self.refusal_by_quota(&call.request) {
+            self.trace.note("refusals by a quota", &status.2);
+            return self.answer(&mut call, status.0, status.to_json());
+        }
         let reply = self.execute(cluster, server, &call.request);
         let (method, uri) = (&call.request.method, &call.request.uri);
         let code = reply.as_ref().map_or_else(|status| status.0, |_| 200);

@@ -12,6 +12,7 @@ use quorate_sim_kernel::{Clock, Kernel, Process, now};
 
 use crate::{
     cluster::Cluster,
+    control_plane::ControlPlane,
     dice,
     faults::FaultProfile,
     link::{Link, Message},
@@ -33,6 +34,7 @@ pub struct World {
     pub seed: u64,
     pub clusters: [Cluster; 3],
     pub network: Network,
+    pub control_plane: ControlPlane,
     pub faults: FaultProfile,
     pub targeted_faults: Vec<TargetedFault>,
     pub trace: Trace,
@@ -54,6 +56,7 @@ impl World {
             seed,
             clusters: std::array::from_fn(|_| Cluster::new()),
             network: Network::default(),
+            control_plane: ControlPlane::default(),
             faults,
             targeted_faults: Vec::new(),
             trace,
@@ -120,6 +123,9 @@ impl World {
     pub fn supervise(&mut self, name: &str, program: impl AsyncFn(Link) + 'static) {
         let (user, program, mut running) = (user(name), Rc::new(program), None::<Link>);
         self.control(move |world| {
+            if world.control_plane.keeps_away(&user.name) {
+                return;
+            }
             if running
                 .as_ref()
                 .is_none_or(|link| !link.process.is_alive() && dice::chance(0.4))

@@ -67,7 +67,7 @@ impl Trace {
         self.named("DistributedConfig", "web")
     }
 
-    fn heads(&self) -> impl Iterator<Item = (Duration, &Head)> {
+    pub fn heads(&self) -> impl Iterator<Item = (Duration, &Head)> {
         let writes = self.named("Secret", "web.quorate");
         writes.filter_map(|write| Some((write.at, write.content.as_ref()?)))
     }

@@ -40,6 +40,7 @@ impl Waits {
         // Only an operator that runs, and reaches the API server, can tell that a wait is late.
         let is_attended = world.faults.is_calm()
             && !self.has_wrong_clocks
+            && !world.control_plane.is_away()
             && !world.running("operator").is_empty()
             && world.clusters[0]
                 .servers

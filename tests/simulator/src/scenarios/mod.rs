@@ -1,6 +1,7 @@
 //! What people and applications do. Each scenario has faults for a while, and then expects that
 //! everything settles.
 
+mod absences;
 mod agreement;
 mod applications;
 mod calm;
@@ -23,7 +24,7 @@ use crate::world::World;
 
 type Scenario = (&'static str, fn(&mut World));
 
-pub const ALL: [Scenario; 15] = [
+pub const ALL: [Scenario; 16] = [
     ("rollouts", rollouts::run),
     ("workloads", workloads::run),
     ("locks", locks::run),
@@ -39,12 +40,13 @@ pub const ALL: [Scenario; 15] = [
     ("deploys", deploys::run),
     ("starts", starts::run),
     ("nodes", nodes::run),
+    ("absences", absences::run),
 ];
 
 /// Returns the scenario of a seed. Rollouts have the most states, and so get the most seeds. The
 /// last 100 of each thousand are for verdicts and protected workloads, whose histories are long.
 /// Shared configs have the 50 before the middle, and deploys have the 100 from 800 on. Starts have
-/// the 50 from 750 on, and lost nodes those from 650 on.
+/// the 50 from 750 on, and lost nodes those from 650 on. Absences have the 80 before those.
 pub fn of(seed: u64) -> Scenario {
     const TURNS: [usize; 20] = [0, 1, 2, 0, 3, 0, 4, 5, 8, 6, 7, 1, 2, 0, 3, 0, 1, 5, 0, 2];
     match seed % 1000 {
@@ -53,6 +55,7 @@ pub fn of(seed: u64) -> Scenario {
         800.. => ALL[12],
         750..800 => ALL[13],
         650..700 => ALL[14],
+        570..650 => ALL[15],
         450..500 => ALL[11],
         _ => ALL[TURNS[(seed % 20) as usize]],
     }

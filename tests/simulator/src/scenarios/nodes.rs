@@ -3,8 +3,6 @@
 
 use std::time::Duration;
 
-use quorate_crds::{WorkloadKind, names};
-use quorate_operator::Settings;
 use quorate_sim_kernel::now;
 use quorate_testing::require;
 use serde_json::{Value, json};
@@ -13,14 +11,13 @@ use super::{
     applications::{Outcome, status, until},
     protection::{
         self,
-        controller::{Controller, Delivery, Shape, own_pods},
-        kubelet,
+        controller::{Shape, own_pods},
     },
     starts::{PATIENCE, Team, edit_in, write_settings},
 };
 use crate::{
     dice,
-    lost_nodes::{ANY_NODE, GRACE, node_of},
+    lost_nodes::{GRACE, node_of},
     node::is_ready,
     world::World,
 };
@@ -113,26 +110,8 @@ fn fatal_change(team: &mut Team<'_>) -> Outcome {
 }
 
 fn protected(world: &mut World) -> Outcome {
-    world.end_faults();
     let shape = dice::pick(&[Shape::Rolling, Shape::StatefulSet]);
-    protection::edit(world, "good");
-    let (labels, replicas) = (json!({"app": "web"}), 2 + dice::below(2));
-    let spec = json!({"nodeName": ANY_NODE, "containers": [protection::container("first")]});
-    let workload = json!({
-        "metadata": {"annotations": {names::PROTECT: "true"}},
-        "spec": {"replicas": replicas, "selector": {"matchLabels": labels},
-                 "template": {"metadata": {"labels": labels}, "spec": spec}},
-    });
-    world.api(shape.kind()).apply("web", workload);
-    Controller::start(world, shape, Delivery::Copies);
-    kubelet::start(world);
-    world.start_operators(&Settings {
-        workload_kinds: vec![WorkloadKind::Deployment, WorkloadKind::StatefulSet],
-        protect_workloads: true,
-        disable_coordination: true,
-        ..Settings::default()
-    });
-    world.run_for(Duration::from_secs(90));
+    protection::install(world, shape);
 
     let mut settings = Value::Null;
     let (node, time) = lose_around(world, |world| settings = protection::edit(world, "good"));

@@ -19,7 +19,9 @@ use self::{
     controller::{Controller, Shape, version},
     kubelet::{BROKEN, OUTAGE, image, sources},
 };
-use crate::{checks::PASSWORD, dice, node::is_ready, trace::Trace, world::World};
+use crate::{
+    checks::PASSWORD, dice, lost_nodes::ANY_NODE, node::is_ready, trace::Trace, world::World,
+};
 
 const QUIET: Duration = Duration::from_secs(12);
 const DEADLINE: Duration = Duration::from_secs(600);
@@ -91,6 +93,29 @@ const STORIES: [fn(&mut Team, &mut World); 7] = [
     Team::change_in_an_outage,
     Team::lost_copy,
 ];
+
+/// Starts a protected workload of two or three pods, on several nodes and without faults.
+pub fn install(world: &mut World, shape: Shape) {
+    world.end_faults();
+    edit(world, "good");
+    let (labels, replicas) = (json!({"app": "web"}), 2 + dice::below(2));
+    let spec = json!({"nodeName": ANY_NODE, "containers": [container("first")]});
+    let workload = json!({
+        "metadata": {"annotations": {names::PROTECT: "true"}},
+        "spec": {"replicas": replicas, "selector": {"matchLabels": labels},
+                 "template": {"metadata": {"labels": labels}, "spec": spec}},
+    });
+    world.api(shape.kind()).apply("web", workload);
+    Controller::start(world, shape, controller::Delivery::Copies);
+    kubelet::start(world);
+    world.start_operators(&Settings {
+        workload_kinds: vec![WorkloadKind::Deployment, WorkloadKind::StatefulSet],
+        protect_workloads: true,
+        disable_coordination: true,
+        ..Settings::default()
+    });
+    world.run_for(Duration::from_secs(90));
+}
 
 /// Changes both sources, and returns the new settings.
 pub fn edit(world: &mut World, quality: &str) -> Value {

@@ -18,6 +18,8 @@ use crate::{checks, dice, lost_nodes::ANY_NODE, node, world::World};
 /// How long a state may take to be reached, in seconds. It covers several back-offs of a container.
 pub const PATIENCE: u64 = 500;
 
+pub const STEP_BAKE_TIME: Duration = Duration::from_secs(15);
+
 /// A workload whose pods have sidecars, under a Canary.
 pub struct Team<'a> {
     pub world: &'a mut World,
@@ -51,6 +53,15 @@ pub fn run(world: &mut World) {
 
 impl<'a> Team<'a> {
     pub fn install(world: &'a mut World) -> Self {
+        Self::install_with(world, |world, settings| {
+            world.supervise("operator", async move |link| {
+                crate::programs::operator(link, 0, settings.clone(), None).await;
+            });
+        })
+    }
+
+    /// The same, with another way to run the operator.
+    pub fn install_with(world: &'a mut World, start_operator: fn(&mut World, Settings)) -> Self {
         world.end_faults();
         let shape = dice::pick(&[Shape::Rolling, Shape::Rolling, Shape::StatefulSet]);
         let mut team = Self {
@@ -60,7 +71,8 @@ impl<'a> Team<'a> {
             has_hook: dice::chance(0.5),
             edit: 0,
         };
-        let rollout = json!({"strategy": "Canary", "stepBakeTime": "15s"});
+        let bake_time = format!("{}s", STEP_BAKE_TIME.as_secs());
+        let rollout = json!({"strategy": "Canary", "stepBakeTime": bake_time});
         let selector = json!({"matchLabels": {"app": "web"}});
         config::create(
             team.world,
@@ -69,15 +81,13 @@ impl<'a> Team<'a> {
         team.write("good", "old");
         team.restart();
         Controller::start(team.world, shape, Delivery::Sidecar);
-        team.world.supervise("operator", async |link| {
-            // The right to evict comes with any kind of workload.
-            let settings = Settings {
-                disable_coordination: true,
-                workload_kinds: vec![WorkloadKind::Deployment],
-                ..Settings::default()
-            };
-            crate::programs::operator(link, 0, settings, None).await;
-        });
+        // The right to evict comes with any kind of workload.
+        let settings = Settings {
+            disable_coordination: true,
+            workload_kinds: vec![WorkloadKind::Deployment],
+            ..Settings::default()
+        };
+        start_operator(team.world, settings);
         team.world.start_node();
         container::start(team.world);
         // A template that is older than this cannot have come with a change.
@@ -282,7 +292,8 @@ pub fn write_settings(world: &mut World, quality: &str, keys: &str) -> usize {
     edit
 }
 
-fn edit_of(world: &World, hash: &str) -> Option<usize> {
+/// The number of the edit in the content with this hash.
+pub fn edit_of(world: &World, hash: &str) -> Option<usize> {
     usize::try_from(world.trace.values(hash)["spec"].as_u64()?).ok()
 }
 

@@ -122,6 +122,17 @@ fn the_first_seeds_of_starts_and_of_lost_nodes_keep_all_promises() {
 }
 
 #[test]
+fn the_first_seeds_of_absences_keep_all_promises() {
+    // The first range has sidecars, and the second protected workloads.
+    for range in ["--from 570 --seeds 12", "--from 610 --seeds 8"] {
+        let summary = simulate(range);
+        for happened in ["control plane", "operator away", "refusals by a quota"] {
+            assert!(summary.contains(happened), "no {happened}: {summary}");
+        }
+    }
+}
+
+#[test]
 fn a_leader_that_has_missed_a_pin_undoes_no_password() {
     assert!(simulate("--from 2480 --seeds 1").contains("0 with violations"));
 }

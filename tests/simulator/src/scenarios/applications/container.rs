@@ -221,7 +221,9 @@ pub fn start(world: &mut World) {
             }
             let is_locked_out = !node::Database::accepts(&container.password, node::Login::InProbe);
             let is_picky = pod["metadata"]["labels"]["workload"] == "billing";
+            let has_lost_election = world.control_plane.lost_elections.remove(name);
             let behaviour = match annotation(pod, node::BROKEN).unwrap_or(&container.quality) {
+                _ if has_lost_election => "crash",
                 _ if is_overloaded || is_locked_out => "unready",
                 "picky" if is_picky => "unready",
                 behaviour => behaviour,
@@ -233,7 +235,7 @@ pub fn start(world: &mut World) {
             let status = container
                 .eviction(now)
                 .unwrap_or_else(|| container.status(now));
-            if status != container.reported {
+            if status != container.reported && !world.control_plane.is_kubelet_silent() {
                 container.reported = status.clone();
                 world.api("Pod").set_status(name, status);
             }

@@ -86,6 +86,9 @@ impl Controller {
     }
 
     fn sync(&mut self, world: &mut World) {
+        if world.control_plane.is_away() {
+            return;
+        }
         let workload = world.get(self.shape.kind(), "web");
         let replicas = usize::try_from(workload["spec"]["replicas"].as_u64().unwrap()).unwrap();
         let current = self.store_version(world, &workload);
@@ -205,6 +208,11 @@ impl Controller {
     fn sync_replica_sets(&mut self, world: &mut World) {
         let mut lacking = None;
         for (name, (_, wanted)) in &self.versions {
+            // Under a quota, the operator gives up the copies of ReplicaSets without replicas.
+            if world.has_quota() && world.get("ReplicaSet", name)["spec"]["replicas"] != *wanted {
+                let patch = json!({"spec": {"replicas": wanted}});
+                world.api("ReplicaSet").apply(name, patch);
+            }
             let mut pods = own_pods(world);
             pods.retain(|pod| version(pod) == name);
             pods.sort_by_key(|pod| !is_ready(pod));
@@ -245,6 +253,10 @@ impl Controller {
                 apply(&mut pod, &operations);
             }
             link.tell(move |world| {
+                // The request has ended with the API server, and the controller repeats it.
+                if world.control_plane.is_away() {
+                    return;
+                }
                 let uid = world.api("Pod").apply(&name, pod.clone());
                 super::pod_created(world, &uid, &pod, &sources(world, &pod));
             });

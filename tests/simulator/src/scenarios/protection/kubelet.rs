@@ -24,6 +24,8 @@ struct Container {
     last: Option<(Duration, Duration)>,
     starts: u64,
     readiness: Option<(bool, Duration)>,
+    /// Whether its status has changed since the last report.
+    has_news: bool,
 }
 
 /// Returns the ConfigMap and the Secret that a pod's container would read now.
@@ -48,7 +50,9 @@ pub fn start(world: &mut World) {
                 continue;
             }
             let container = containers.entry(meta(&pod, "uid").to_owned()).or_default();
-            if container.advance(world, &pod) {
+            container.has_news |= container.advance(world, &pod);
+            if container.has_news && !world.control_plane.is_kubelet_silent() {
+                container.has_news = false;
                 world
                     .api("Pod")
                     .set_status(meta(&pod, "name"), container.status());
@@ -61,8 +65,11 @@ impl Container {
     /// Returns whether the status has changed.
     fn advance(&mut self, world: &mut World, pod: &Value) -> bool {
         let before = (self.run, self.readiness);
+        let has_lost_election = world.control_plane.lost_elections.remove(meta(pod, "name"));
         match self.run {
-            Some((start, _, crash)) if now().saturating_sub(start).as_secs() >= crash => {
+            Some((start, _, crash))
+                if has_lost_election || now().saturating_sub(start).as_secs() >= crash =>
+            {
                 (self.run, self.last) = (None, Some((start, now())));
                 world.trace.count("crashes of applications");
             }
@@ -96,6 +103,7 @@ impl Container {
             "crashes" => (never, 1),
             "hangs" => (never, never),
             "crashes late" => (2, 25),
+            "crashes when warm" => (20, 25),
             "leaks" => (2, 150),
             "slow" => (20, never),
             _ => (2, never),
