@@ -16,6 +16,9 @@ use super::Store;
 /// The shortest silence of the API server that counts as an outage.
 const SHORTEST_OUTAGE: Duration = Duration::from_secs(5);
 
+/// A read that is dropped after a silence of this length has timed out, and was not just cancelled.
+const PATIENCE: Duration = Duration::from_secs(1);
+
 /// The most outages that are remembered.
 const MAX_OUTAGES: usize = 32;
 
@@ -106,7 +109,9 @@ impl Drop for WaitingRead {
     fn drop(&mut self) {
         let mut answers = self.0.0.lock();
         answers.waiting -= 1;
-        if answers.waiting == 0 && !answers.has_failed && answers.outage().is_none() {
+        let has_given_up = (answers.silent_since).is_some_and(|since| since.elapsed() >= PATIENCE);
+        answers.has_failed |= has_given_up;
+        if answers.waiting == 0 && !answers.has_failed {
             answers.silent_since = None;
         }
     }
@@ -179,6 +184,16 @@ mod tests {
             contact.answered();
             assert_eq!(seconds(&contact), outages);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn reads_with_short_time_limits_add_up_to_an_outage() {
+        let contact = Contact::default();
+        for _ in 0..5 {
+            let _read = contact.begin_read();
+            advance(Duration::from_secs(2)).await;
+        }
+        assert_eq!(seconds(&contact), [10]);
     }
 
     #[tokio::test(start_paused = true)]

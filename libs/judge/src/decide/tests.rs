@@ -2,6 +2,7 @@ mod canary_gates;
 mod releases;
 mod replaced_pods;
 mod sources;
+mod unseen;
 pub mod verdicts;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -93,8 +94,10 @@ fn desired(bundle: Bundle) -> Desired {
 impl facts::PodTable {
     /// Lists a pod that follows the published Secret.
     fn add_follower(&mut self, pod: Pod) {
-        self.rows.retain(|row| row.pod.uid != pod.uid);
-        self.rows.push(facts::PodRow::new(pod, facts::Runs::Files));
+        let known = self.rows.iter().position(|row| row.pod.uid == pod.uid);
+        let job = known.and_then(|index| self.rows.remove(index).job);
+        let row = facts::PodRow::new(pod, facts::Runs::Files);
+        self.rows.push(facts::PodRow { job, ..row });
     }
 }
 

@@ -15,13 +15,13 @@ use crate::{
 };
 
 /// The candidate `b` has been on the first pod since second 1000, for a bake time of a minute.
-struct Trial {
-    spec: DistributedConfigSpec,
-    head: Head,
-    inputs: RolloutInputs,
+pub struct Trial {
+    pub spec: DistributedConfigSpec,
+    pub head: Head,
+    pub inputs: RolloutInputs,
 }
 
-fn time(second: i64) -> Timestamp {
+pub fn time(second: i64) -> Timestamp {
     Timestamp::from_second(second).unwrap()
 }
 
@@ -80,6 +80,10 @@ impl Trial {
         let gates = json!([{"name": "page", "http": {"port": 80}}]);
         let rollout =
             json!({"strategy": "Canary", "steps": [{"pods": 1, "bakeTime": "1m"}], "gates": gates});
+        Self::with_rollout(pods, &rollout)
+    }
+
+    pub fn with_rollout(pods: usize, rollout: &Value) -> Self {
         let spec: DistributedConfigSpec = from_value(json!({"rollout": rollout})).unwrap();
         let mut inputs = RolloutInputs {
             now: time(1000),
@@ -134,7 +138,7 @@ impl Trial {
         self.step()
     }
 
-    fn step(&mut self) -> String {
+    pub fn decide(&self) -> Decision {
         let version = Version {
             uid: "c".into(),
             resource_version: "1".into(),
@@ -146,7 +150,7 @@ impl Trial {
         };
         let mut log = log(&[1]);
         log.get_mut(&1).unwrap().hash.clone_from(&self.head.hash);
-        let decision = decide(&DecisionInput {
+        decide(&DecisionInput {
             is_archiving: false,
             spec: &self.spec,
             observed: &owned(self.head.clone()),
@@ -154,7 +158,11 @@ impl Trial {
             log: &log,
             desired: &Ok(desired(bundle("b"))),
             inputs: &self.inputs,
-        });
+        })
+    }
+
+    fn step(&mut self) -> String {
+        let decision = self.decide();
         self.inputs.baking_since = decision.progress.and_then(|progress| progress.baking_since);
         match decision.action {
             Action::NoOp(NoOpReason::Progressing) => "waits".into(),
@@ -300,4 +308,16 @@ fn a_pod_that_rejects_a_change_counts_in_the_total_if_it_is_no_canary_any_more()
     trial.step();
     let refusal = trial.head.rollout_state.rolled_back.unwrap().reason;
     assert!(refusal.contains("1 of 1"), "{refusal}");
+}
+
+#[test]
+fn the_only_pod_is_offered_a_password_again_if_the_old_one_has_never_passed_since() {
+    for (old_passes, outcome) in [(true, "stays away"), (false, "Gate Retried")] {
+        let mut trial = Trial::new(1);
+        assert_eq!(trial.ask(1000, Some(Err(wrong())), None), "Gate Final");
+        let rejected = &mut trial.head.rollout_state.health.rejected[0];
+        (rejected.offered_since, rejected.retry_at) = (Some(time(1000)), Some(time(1010)));
+        assert_eq!(trial.ask(1002, None, Some(old_passes)), "stays away");
+        assert_eq!(trial.ask(1015, None, Some(old_passes)), outcome);
+    }
 }
