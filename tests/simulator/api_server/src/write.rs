@@ -41,6 +41,7 @@ impl Server {
                 None
             }
         };
+        let new = new.map(|new| self.dated(target, old, new));
         if let (Some(schema), Some(new)) = (&kind.schema, &new) {
             schema.validate(old, new)?;
         }
@@ -60,6 +61,26 @@ impl Server {
             None => r#"{"kind":"Status","apiVersion":"v1","status":"Success"}"#,
         };
         Ok(Reply::Json(code, text.to_owned()))
+    }
+
+    /// Records the time of the two kinds of writes that the operator dates by `managedFields`: that
+    /// of the data of a source, and that of a status.
+    fn dated(self, target: &Target, old: Option<&Value>, mut new: Value) -> Value {
+        let is_source = target.kind.name == "ConfigMap" || target.kind.name == "Secret";
+        let is_report = target.is_status && target.kind.name == "DistributedConfig";
+        let differs = |field: &str| old.is_none_or(|old| old[field] != new[field]);
+        let mut entry = json!({
+            "manager": "simulator", "operation": "Update", "time": format!("{:.0}", self.now),
+        });
+        if is_report && differs("status") {
+            entry["subresource"] = "status".into();
+            new["metadata"]["managedFields"] = json!([entry]);
+        } else if is_source && new["metadata"]["ownerReferences"].is_null() && differs("data") {
+            new["metadata"]["managedFields"] = json!([entry]);
+        } else if let Some(old) = old {
+            copy("managedFields", &old["metadata"], &mut new["metadata"]);
+        }
+        new
     }
 
     fn created(self, store: &Store, target: &Target, mut new: Value) -> Value {
