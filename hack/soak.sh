@@ -88,7 +88,8 @@ for _ in starts nodes outages outages-with-sidecars; do
   make "${twins[@]}" || failed+=("make ${twins[*]}")
 done
 # These scenarios are rarely drawn, and too long for test-all.
-for seed in 86044 86107 101089 101117 10006344017 20000000122 20000000402 20000007006 20000008009; do
+for seed in 86044 86107 101089 101117 10006344017 10009421018 10009421026 20000000122 20000000402 \
+  20000007006 20000008009; do
   make twins "SEED=$seed" || failed+=("make twins SEED=$seed")
 done
 tests/fuzz/run.sh 120 || failed+=("make fuzz")

@@ -1,7 +1,7 @@
 //! Decides what to do with a config: a pure function of what was observed.
 //!
-//! [`decide`] chooses what is published. It goes through the list of named rules in `rules`, and the
-//! first rule that applies ends the decision.
+//! [`decide`] chooses what is published. It goes through the list of named rules in `rules`, and
+//! the first rule that applies ends the decision.
 //!
 //! For a protected workload, [`sources`] first says which content is desired, and admission asks
 //! the same question for each new version of the pod template. [`plan`] then brings that content to
@@ -41,7 +41,8 @@ pub use urgency::is_urgent;
 pub use verdict::good::good_revisions;
 
 /// Applies what the published Secret records to the pods as they were listed: their usual exits,
-/// their parts, and the time in which nobody saw them. Decisions and the status both need the result.
+/// their parts, and the time in which nobody saw them. Decisions and the status both need the
+/// result.
 pub fn interpret(inputs: &mut RolloutInputs, spec: &DistributedConfigSpec, head: Option<&Head>) {
     let rollout = rollout_of(spec);
     if let Some(head) = head {

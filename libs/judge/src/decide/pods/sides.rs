@@ -169,9 +169,9 @@ impl Sides {
     }
 }
 
-/// For each working pod that has started on the published content, the seen seconds since the latest of
-/// these: the beginning of the trial, the pod's first readiness, its last failure, and an outage
-/// that a gate has seen.
+/// For each working pod that has started on the published content, the seen seconds since the
+/// latest of these: the beginning of the trial, the pod's first readiness, its last failure, and an
+/// outage that a gate has seen.
 pub fn working_times(head: &Head, inputs: &RolloutInputs) -> impl Iterator<Item = u64> {
     times_at_work(super::started(head, inputs), head, inputs)
 }

@@ -84,7 +84,8 @@ fn is_desired(context: &DecisionInput<'_>, active: &ActiveRollout) -> bool {
 }
 
 /// Whether newer content waits for the end of this rollout, as `onChange: Finish` asks. A return to
-/// the published content is a rollback, so it never waits. Nor does an undo, or a release's content.
+/// the published content is a rollback, so it never waits. Nor does an undo, or a release's
+/// content.
 fn has_waiting_successor(case: &Case<'_>, active: &ActiveRollout) -> bool {
     let head = case.head;
     !is_desired(case.context, active)

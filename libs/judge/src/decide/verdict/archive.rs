@@ -17,8 +17,8 @@ pub fn archived_as(head: &Head, log: &Log) -> Option<i64> {
     Some(*revision)
 }
 
-/// The wait that new content needs over an unarchived head, if its entry may still be written, or if
-/// no rollback could undo the content. Rollbacks, pins and aborts never wait.
+/// The wait that new content needs over an unarchived head, if its entry may still be written, or
+/// if no rollback could undo the content. Rollbacks, pins and aborts never wait.
 #[must_use]
 pub fn wait(context: &DecisionInput<'_>, head: &Head, action: &Action) -> Option<Action> {
     let is_new_content = matches!(
