@@ -2,9 +2,14 @@
 
 use std::{future::Future, time::Duration};
 
-use kube::{Api, Client, Resource, core::NamespaceResourceScope};
+use kube::{
+    Api, Client, Resource,
+    api::{ApiResource, DynamicObject, GroupVersionKind},
+    core::NamespaceResourceScope,
+};
 use quorate_client::{ApiError, Raw};
-use quorate_judge::Key;
+use quorate_crds::WorkloadKind;
+use quorate_judge::{Key, observed::TemplateKind};
 
 /// The time limit of a call.
 pub const CALL_LIMIT: Duration = Duration::from_secs(10);
@@ -63,4 +68,21 @@ where
         Some(namespace) => Api::namespaced(client, namespace),
         None => Api::all(client),
     }
+}
+
+/// The resource of a workload, or of a version of its template.
+pub(crate) fn resource(kind: TemplateKind) -> ApiResource {
+    let (group, version, kind) = match kind {
+        TemplateKind::Workload(WorkloadKind::Rollout) => {
+            ("argoproj.io", "v1alpha1", "Rollout".into())
+        }
+        TemplateKind::Workload(kind) => ("apps", "v1", format!("{kind:?}")),
+        kind => ("apps", "v1", format!("{kind:?}")),
+    };
+    ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, &kind))
+}
+
+/// The objects of that resource in a namespace.
+pub(crate) fn of_kind(client: &Client, namespace: &str, kind: TemplateKind) -> Api<DynamicObject> {
+    Api::namespaced_with(client.clone(), namespace, &resource(kind))
 }

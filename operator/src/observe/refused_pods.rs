@@ -24,9 +24,8 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::health::waiting::{MAX_CONFIGS, named_configs};
 use crate::{
     Operator,
-    api::{call, in_scope, scopes},
+    api::{call, in_scope, of_kind, scopes},
     store::refused_pods::Shortfall,
-    workloads::resource,
 };
 
 /// How often the controllers are read.
@@ -150,9 +149,7 @@ async fn read(
     key: &Key,
     controller: &Refused,
 ) -> Result<Option<Shortfall>, ApiError> {
-    let (client, resource) = (operator.client.clone(), resource(controller.kind));
-    let api =
-        kube::Api::<kube::api::DynamicObject>::namespaced_with(client, &key.namespace, &resource);
+    let api = of_kind(&operator.client, &key.namespace, controller.kind);
     let read = quorate_client::get(api, &controller.name);
     let raw = found(call(|| format!("get {key}"), read).await)?;
     let object = raw.and_then(|raw| serde_json::from_str::<Value>(raw.json()).ok());

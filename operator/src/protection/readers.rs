@@ -15,7 +15,11 @@ use quorate_judge::{
 use quorate_resolve::workload::uses;
 use serde_json::Value;
 
-use crate::{Operator, api::call, store::protections::Readers, workloads::resource};
+use crate::{
+    Operator,
+    api::{call, resource},
+    store::protections::Readers,
+};
 
 /// How long a list of readers is used, in seconds.
 const LIST_AGE: i64 = 240;

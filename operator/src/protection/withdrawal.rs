@@ -22,9 +22,9 @@ use tokio::time::{Instant, sleep};
 
 use super::{verdict, workload::Workload};
 use crate::{
-    api::{call, in_scope, scopes},
+    api::{call, in_scope, resource, scopes},
     apply::write_event,
-    workloads::{resource, template},
+    workloads::template,
 };
 
 /// The pause between two passes over all workloads.

@@ -14,7 +14,7 @@ use quorate_protection::pacing;
 use serde_json::{Value, json};
 
 use super::{parse, record};
-use crate::{api::call, workloads::resource};
+use crate::api::{call, of_kind};
 
 /// The most versions of a template that are kept, those with pods and the newest first.
 const MAX_VERSIONS: usize = 32;
@@ -26,13 +26,9 @@ pub struct Workload<'a> {
     pub reference: &'a WorkloadRef,
 }
 
-pub fn api(client: &Client, namespace: &str, kind: TemplateKind) -> Api<DynamicObject> {
-    Api::namespaced_with(client.clone(), namespace, &resource(kind))
-}
-
 impl Workload<'_> {
     fn api(&self) -> Api<DynamicObject> {
-        api(
+        of_kind(
             self.client,
             self.namespace,
             TemplateKind::Workload(self.reference.kind),
@@ -116,7 +112,7 @@ impl Workload<'_> {
         is_wanted: impl Fn(&Value) -> bool,
         differences: impl Fn(&Value) -> Vec<String>,
     ) -> Result<Vec<TemplateVersion>, ApiError> {
-        let api = api(
+        let api = of_kind(
             self.client,
             self.namespace,
             TemplateKind::of_versions(self.reference.kind),

@@ -25,7 +25,10 @@ use tokio::{
 };
 
 use super::{MAX_WAITING_BYTES, read_body, respond, review};
-use crate::{Operator, api::call, workloads::resource};
+use crate::{
+    Operator,
+    api::{call, resource},
+};
 
 /// The longest time that a write is held. The API server gives up after five seconds.
 const LONGEST_DELAY: Duration = Duration::from_secs(4);

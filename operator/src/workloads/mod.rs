@@ -14,7 +14,7 @@ use std::time::Duration;
 use futures::{StreamExt, future::join_all};
 use kube::{
     Api,
-    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
+    api::{DynamicObject, ListParams},
     runtime::watcher::{Error, Event},
 };
 use quorate_client::{Raw, error_chain};
@@ -22,7 +22,10 @@ use quorate_crds::WorkloadKind;
 use quorate_judge::{Key, observed::TemplateKind};
 use quorate_telemetry::Category;
 
-use crate::{Operator, api::scopes};
+use crate::{
+    Operator,
+    api::{resource, scopes},
+};
 
 /// The longest delay before a broken watch is retried.
 const LONGEST_DELAY: Duration = Duration::from_secs(30);
@@ -101,15 +104,4 @@ fn api(operator: &Operator, scope: Option<&str>, kind: TemplateKind) -> Api<Dyna
         Some(namespace) => Api::namespaced_with(client, namespace, &resource),
         None => Api::all_with(client, &resource),
     }
-}
-
-pub(crate) fn resource(kind: TemplateKind) -> ApiResource {
-    let (group, version, kind) = match kind {
-        TemplateKind::Workload(WorkloadKind::Rollout) => {
-            ("argoproj.io", "v1alpha1", "Rollout".into())
-        }
-        TemplateKind::Workload(kind) => ("apps", "v1", format!("{kind:?}")),
-        kind => ("apps", "v1", format!("{kind:?}")),
-    };
-    ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, &kind))
 }

@@ -13,13 +13,12 @@ use serde_json::{Value, json};
 
 use super::{Admission, annotate, content::NewTemplate, reference, refusal::Refusal};
 use crate::{
-    api::call,
+    api::{call, of_kind},
     protection::{
         copies::{Copier, CopyError, copy_name},
         is_reported_as_failing,
         parse::{self, controller, pod_template},
         record::{self, Layout, Record},
-        workload,
     },
 };
 
@@ -141,7 +140,7 @@ impl Admission<'_> {
 
     /// A ReplicaSet or ControllerRevision; null if there is none of that name.
     async fn stored_version(&self, kind: TemplateKind, name: &str) -> Result<Value, ApiError> {
-        let read = quorate_client::get(workload::api(self.client, self.namespace, kind), name);
+        let read = quorate_client::get(of_kind(self.client, self.namespace, kind), name);
         let read = found(call(|| format!("get {kind:?} {name}"), read).await)?;
         let stored = read.and_then(|raw| serde_json::from_str(raw.json()).ok());
         Ok(stored.unwrap_or_default())

@@ -1,4 +1,4 @@
-//! The names of the rules that choose an action. `decide::rules` has their order.
+//! The names of the rules that choose an action. The folder `rules` has their order.
 
 /// The rule that has chosen an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
