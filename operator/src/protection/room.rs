@@ -6,6 +6,7 @@ use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, head::Head};
 use quorate_judge::{
     Key,
+    decide::facts::{Arrival, Phase, Timeline, Times, rollout_of},
     observed::{HeadSnapshot, ObservedWorkload, TemplateKind, TemplateVersion},
 };
 
@@ -26,11 +27,22 @@ pub async fn make_room(operator: &Operator, config: &DistributedConfig, snapshot
     let (Some(workload), Some(head)) = (known.workload, snapshot.head()) else {
         return;
     };
+    let rollout = rollout_of(&config.spec);
+    let timeline = Timeline {
+        rollout: &rollout,
+        head,
+        times: Times::scaled(operator.store.time_scale),
+        now: operator.store.clock.now(),
+    };
+    let code = &workload.template.code;
+    let may_roll_back = timeline.phase(Arrival::Stamp { code }) != Phase::Settled;
+    let good = (head.last_good.filter(|_| may_roll_back)).and_then(|good| snapshot.log.get(&good));
+    let needed = [Some(&head.hash), good.map(|entry| &entry.hash)];
     let history = History {
         operator,
         config,
         revisions: spare_revisions(config, head, snapshot),
-        versions: spare_versions(&workload, head, snapshot),
+        versions: spare_versions(&workload, needed),
     };
     let mut digest = DefaultHasher::new();
     let with_content = workload
@@ -70,20 +82,17 @@ fn spare_revisions<'a>(
         .collect()
 }
 
-/// The versions whose content no pod has or is going to get, oldest first. The newest version with
-/// the last good content is not among them, because a rollback under a full quota needs its copies.
+/// The versions whose content no pod has or is going to get, oldest first. The newest version of
+/// each `needed` content is not among them, because a rollback under a full quota needs its copies.
 fn spare_versions<'a>(
     workload: &'a ObservedWorkload,
-    head: &Head,
-    snapshot: &HeadSnapshot,
+    needed: [Option<&String>; 2],
 ) -> Vec<&'a TemplateVersion> {
-    let good = (head.last_good).and_then(|revision| snapshot.log.get(&revision));
     let newest_with = |hash: &String| {
         let all = workload.versions.iter();
         all.filter(|version| version.hash() == Some(hash))
             .max_by_key(|version| version.number)
     };
-    let needed = [good.map(|entry| &entry.hash), Some(&head.hash)];
     let needed = needed.map(|hash| hash.and_then(newest_with));
     let is_uniform = workload.state.is_uniform && workload.current().is_some();
     let is_spare = |version: &&TemplateVersion| {

@@ -44,9 +44,10 @@ async fn all_objects_carry_the_labels_and_old_ones_give_way_to_a_quota() {
     for mode in ["third", "fourth"] {
         change(mode).await;
     }
-    let shrunk = wait_for("one version with copies", || async {
+    // The last change is still observed, so the version before it keeps its copies too.
+    let shrunk = wait_for("two versions with copies", || async {
         let copies = names("quorate.io/kind=copy");
-        (copies.len() == 2).then_some(()).ok_or(copies.join(" "))
+        (copies.len() == 4).then_some(()).ok_or(copies.join(" "))
     });
     shrunk.await.unwrap();
 }
