@@ -214,7 +214,7 @@ async fn finish(
         written: run.written.as_deref(),
         inputs: &inputs,
         pods_without_files: store.pods_without_files(&key),
-        has_pinned_pods: store.has_pinned_pods(&key),
+        has_fixed_pods: store.has_fixed_pods(&key),
         delivery: &store.delivery(config),
     }
     .conditions();

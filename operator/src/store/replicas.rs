@@ -310,7 +310,7 @@ impl Store {
 
     /// Whether that list has a pod whose content is fixed.
     #[must_use]
-    pub fn has_pinned_pods(&self, key: &Key) -> bool {
+    pub fn has_fixed_pods(&self, key: &Key) -> bool {
         let inner = self.lock();
         let mut pods = inner
             .entries

@@ -142,8 +142,8 @@ mod tests {
     };
 
     fn grounds(shop: &Shop, mut inputs: RolloutInputs, probe: Readiness) -> String {
-        for pinned in &mut inputs.pods.rows {
-            pinned.pod.health.probes.readiness = probe;
+        for row in &mut inputs.pods.rows {
+            row.pod.health.probes.readiness = probe;
         }
         let config = DistributedConfig::new("web", shop.spec.clone());
         line(&config, &shop.head, &inputs).unwrap_or_default()

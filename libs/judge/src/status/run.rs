@@ -40,7 +40,7 @@ pub struct RunState<'a> {
     /// The pods that cannot read the config, each with its remedy.
     pub pods_without_files: Vec<(String, String)>,
     /// Whether any listed pod has fixed content.
-    pub has_pinned_pods: bool,
+    pub has_fixed_pods: bool,
     /// Outputs and restarts.
     pub delivery: &'a Delivery,
 }
@@ -82,7 +82,7 @@ impl RunState<'_> {
     fn with_pods(&self, mut all: ConditionSet, head: &Head) -> ConditionSet {
         let (inputs, restarts) = (self.inputs, &self.delivery.restarts);
         let is_gated = rollout_of(&self.config.spec).health_gate().is_some();
-        if !is_gated && head.rollout_state.blamed.is_none() && !self.has_pinned_pods {
+        if !is_gated && head.rollout_state.blamed.is_none() && !self.has_fixed_pods {
             return all;
         }
         all = with_health(all, head, inputs);

@@ -122,7 +122,7 @@ pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<ReturnReason> {
     };
     let awaits_offer = rejected.offered_since.is_some()
         && (rejected.retry_at.is_some() || rejected.standing.has_returned());
-    if awaits_offer && !aftermath.are_pinned() {
+    if awaits_offer && !aftermath.have_fixed_content() {
         // The pods may still be reloading a revision that was just published. An offer must not
         // overtake that revision, so it waits a moment.
         let has_settled = inputs.seconds_since(head.decided_at).cast_signed() >= Times::REPORT_LAG;
@@ -200,7 +200,7 @@ struct Aftermath<'a> {
 
 impl<'a> Aftermath<'a> {
     /// Whether all pods get their content by a restart, and none as new files.
-    fn are_pinned(&self) -> bool {
+    fn have_fixed_content(&self) -> bool {
         !self.case.inputs.pods.has_followers()
     }
 
@@ -240,7 +240,7 @@ impl<'a> Aftermath<'a> {
     }
 
     fn has_not_helped(&self) -> bool {
-        if self.are_pinned() {
+        if self.have_fixed_content() {
             // A restart with the newer content may be what ends the outage. So the content does not
             // wait for the end of an outage that goes on with the old content.
             let unready = self.witnesses.iter().filter(|witness| !witness.pod.ready);
@@ -266,7 +266,7 @@ impl<'a> Aftermath<'a> {
                 Succession::Recreate | Succession::Parallel
             )
         });
-        let one_is_enough = self.are_pinned() && !ends_others;
+        let one_is_enough = self.have_fixed_content() && !ends_others;
         let cannot_start = failing.iter().any(|pod| Stage::of(pod) != Stage::Unready);
         // A pod that has been down since the change says nothing about the old content, so it is
         // left out of the total.
@@ -281,7 +281,7 @@ impl<'a> Aftermath<'a> {
                     .is_some_and(|down| down.from < self.since)
         };
         let heard = self.witnesses.len() - self.witnesses.iter().filter(is_left_over).count();
-        let has_secrets = !self.are_pinned() && self.case.withholds_secrets();
+        let has_secrets = !self.have_fixed_content() && self.case.withholds_secrets();
         let fails_a_gate = has_secrets
             && self
                 .gates
@@ -321,7 +321,8 @@ impl<'a> Aftermath<'a> {
     fn may_excuse(&self) -> bool {
         let Case { head, inputs, .. } = self.case;
         let is_last = self.rejected.excuses >= LAST_EXCUSE - 1;
-        let is_down = self.are_pinned() && inputs.pods.staying_fixed().all(|row| !row.pod.ready);
+        let is_down =
+            self.have_fixed_content() && inputs.pods.staying_fixed().all(|row| !row.pod.ready);
         (!is_last || is_down) && replace::hindrance(head, inputs, self.starts.deadline).is_none()
     }
 

@@ -131,20 +131,20 @@ fn morning_after(shop: &Shop, read: &str, earlier: Earlier<'_>) -> Plan {
     let (mut inputs, hash) = (shop.inputs(), Some(bundle(read).hash()));
     let mut known = sources(&bundle(read).hash(), 0);
     known.is_change_withheld = bundle(read).hash() != shop.head.hash;
-    for pinned in inputs
+    for row in inputs
         .pods
         .rows
         .iter_mut()
-        .filter(|pinned| plain::is_plain(&pinned.pod))
+        .filter(|row| plain::is_plain(&row.pod))
     {
         known.reads.insert(
-            pinned.pod.uid.clone(),
+            row.pod.uid.clone(),
             Read {
                 started_at: None,
                 hash: hash.clone(),
             },
         );
-        if let facts::Runs::Fixed(content) = &mut pinned.runs {
+        if let facts::Runs::Fixed(content) = &mut row.runs {
             (content.hash, content.has_current_code) = (hash.clone(), content.is_current);
         }
     }

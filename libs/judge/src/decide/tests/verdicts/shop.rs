@@ -435,11 +435,11 @@ impl Shop {
             head: &self.head,
             starts: pods::starts(&rollout_of(&self.spec), &self.head, &inputs),
             peers: Peers {
-                pods: inputs.pods.fixed().map(|pinned| &pinned.pod).collect(),
+                pods: inputs.pods.fixed().map(|row| &row.pod).collect(),
                 desired: Some(self.workload.state.desired),
             },
         };
-        let outdated = inputs.pods.fixed().filter(|pinned| !pinned.is_current());
+        let outdated = inputs.pods.fixed().filter(|row| !row.is_current());
         let stuck = if has_pin {
             replacement.stuck_with_pin(&outdated.collect::<Vec<_>>())
         } else {

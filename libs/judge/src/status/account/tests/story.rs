@@ -169,8 +169,7 @@ impl Story {
             (None, action) => panic!("the run has not ended: {action:?}"),
         };
         let (head, mut inputs, restart) = (&self.shop.head, self.shop.inputs(), self.restart());
-        for origin in
-            (inputs.pods.rows.iter_mut()).filter_map(|pinned| pinned.pod.health.origin.as_mut())
+        for origin in (inputs.pods.rows.iter_mut()).filter_map(|row| row.pod.health.origin.as_mut())
         {
             origin.copies = Some("suffix".into());
         }

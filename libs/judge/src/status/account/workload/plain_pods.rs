@@ -72,7 +72,7 @@ pub(super) fn with_outdated_pods(facts: &Facts<'_>) -> Option<Reading> {
 /// Names the pods that have missed their copies, and says what becomes of them.
 pub(super) fn note_on_strays(facts: &Facts<'_>) -> Option<String> {
     let strays = Strays::of(facts.head, facts.inputs);
-    let names = name_list(strays.all().map(|pinned| pinned.pod.name.as_str()));
+    let names = name_list(strays.all().map(|row| row.pod.name.as_str()));
     let remedy = if endanger_new_pods(facts.head, facts.inputs) {
         "and so would their successors"
     } else if strays.need_a_person() {
