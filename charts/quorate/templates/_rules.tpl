@@ -157,10 +157,11 @@
 {{- end }}
 {{- if eq (include "quorate.injection.mode" .) "webhook" }}
 # (injection.mode webhook) Only events tell of the pods that were refused while the webhook did not
-# answer. Their controller says whether they are still missing.
+# answer.
 - apiGroups: [""]
   resources: [events]
   verbs: [list, watch]
+# Their controller says whether they are still missing.
 - apiGroups: [apps]
   resources: [replicasets, statefulsets, daemonsets]
   verbs: [get]

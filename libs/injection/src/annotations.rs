@@ -49,7 +49,8 @@ const TABLE: &[Row] = &[
         "The sidecar's CPU. The defaults of CPU and memory [depend on the pod](#resources)"),
     read(&["quorate.io/volume-size"], "`32Mi`",
         "The size limit of all files. Each config has up to three sets of them, one more \
-         while reload hooks are due, and two more with `mount.CONFIG`"),
+         while reload hooks are due, one more on a canary pod, \
+         and two more with `mount.CONFIG`"),
     read(&["quorate.io/check-container"], "none",
         "The container in whose image \
          [checks, commands and signals](hooks.md#checks-in-the-applications-image) run"),

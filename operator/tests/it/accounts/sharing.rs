@@ -142,6 +142,8 @@ async fn production_gets_only_what_has_passed_and_keeps_its_own_changes() {
     story.size(30).await;
     story.follow().await;
     assert_eq!(story.shop.status("first")["revision"], 2);
+    // The publication must not move back into the time before the restart, which nobody has seen.
+    pass(120).await;
     bake(&story).await;
     has(&story, "first", "size: 30");
 }
