@@ -130,9 +130,7 @@ impl Restarter<'_> {
     async fn check_copies(&self, step: &Step<'_>) -> Result<bool, ApiError> {
         let (protections, key) = (&self.operator.store.protections, Key::of(self.config));
         let (workload, known) = (&step.workload, &step.inputs.protected.copy_obstacle);
-        let is_at_stake = known.is_none()
-            && step.plan.ends_pods()
-            && missing_copies::is_change_withheld(step.head, &step.inputs);
+        let is_at_stake = known.is_none() && step.plan.ends_pods();
         let last = protections.get(&key).copy_check;
         let is_current = last.is_some_and(|(at, _)| at.elapsed() < RETRY_INTERVAL);
         let check = match workload.current().or(workload.versions.first()) {
@@ -313,6 +311,7 @@ impl Restarter<'_> {
         let runs_head = |row: &PodRow| row.is_current() && is_plain(&row.pod) && row.has(head);
         let version = workload.current().filter(|version| {
             version.content.is_none()
+                && inputs.protected.copy_obstacle.is_none()
                 && version.template.stamp.is_some()
                 && !version.template.is_aside()
                 && protections.get(&key).fixed_version.as_ref() != Some(&version.uid)

@@ -300,7 +300,12 @@ fn stuck_pod<'a>(facts: &Restart<'a>, replacement: &Replacement<'_>) -> Option<&
         is_stuck_behind_pods && !row.is_current() && may_go
     });
     let plain = stamped().filter(|row| {
-        let has_missed_them = version(row).is_some_and(|version| version.content.is_some());
+        // If its successor would miss them too, the pod stays, and counts against its content.
+        let is_obstructed = facts.inputs.protected.copy_obstacle.is_some();
+        let has_missed_them = version(row).is_some_and(|version| {
+            version.content.is_some()
+                && (!is_obstructed || missing_copies::has_copies(version, workload, facts.inputs))
+        });
         let health = &row.pod.health;
         let has_rotated_secret = health
             .origin
