@@ -671,7 +671,10 @@ impl Cluster {
     }
 
     /// Starts the controller manager and the scheduler again, if the cluster has them.
-    pub(crate) async fn restart_controllers(&mut self) -> Result<()> {
+    ///
+    /// # Errors
+    /// When one does not become ready.
+    pub async fn restart_controllers(&mut self) -> Result<()> {
         if self.controller_manager.take().is_some() {
             let flags = self.controller_manager_flags.clone();
             let flags: Vec<&str> = flags.iter().map(String::as_str).collect();

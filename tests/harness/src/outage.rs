@@ -40,11 +40,19 @@ impl Cluster {
     /// # Errors
     /// When a component does not become ready.
     pub async fn end_outage(&mut self) -> Result<()> {
-        if self.api_servers[0].ended().is_some() {
-            self.restart_api_server(0).await?;
-        } else {
-            self.pause_api_server(0, false);
-        }
+        self.bring_api_server_back().await?;
         self.restart_controllers().await
+    }
+
+    /// Ends an outage for the API server alone. [`Cluster::restart_controllers`] does the rest.
+    ///
+    /// # Errors
+    /// When it does not become ready.
+    pub async fn bring_api_server_back(&mut self) -> Result<()> {
+        if self.api_servers[0].ended().is_some() {
+            return self.restart_api_server(0).await;
+        }
+        self.pause_api_server(0, false);
+        Ok(())
     }
 }

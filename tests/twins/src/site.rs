@@ -57,6 +57,9 @@ const CONTROLLER_FLAGS: &[&str] = &[
 /// How long a stopped operator stays away, and how long it runs at least between two stops.
 const ABSENCE: Duration = seconds(12);
 const PRESENCE: Duration = seconds(45);
+/// How long a restarted controller manager watches the Lease of its former self before it leads.
+/// That of the harness has no election.
+const ELECTION: Duration = seconds(15);
 
 pub struct Site {
     pub client: Client,
@@ -150,9 +153,10 @@ impl Site {
         cluster.begin_outage(outage.kind);
         rendezvous.enter(Phase::During);
         sleep(seconds(outage.seconds)).await;
-        cluster.end_outage().await?;
+        cluster.bring_api_server_back().await?;
         rendezvous.enter(Phase::After);
-        Ok(())
+        sleep(ELECTION).await;
+        cluster.restart_controllers().await
     }
 
     /// Kills the operator, unless it has only just returned. Returns whether it is away now.
