@@ -49,6 +49,7 @@ pub fn interpret(inputs: &mut RolloutInputs, spec: &DistributedConfigSpec, head:
         pods::usual_exits::excuse(inputs, &rollout, head);
     }
     parts::assign(inputs, &rollout, head);
+    pods::unseen::note_missed_readiness(inputs);
     pods::unseen::stop_deadlines(inputs);
     if let Some(head) = head {
         pods::unseen::mark_lapses(inputs, head);

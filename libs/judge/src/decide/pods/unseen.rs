@@ -2,11 +2,12 @@
 
 use quorate_crds::{CONFIRMATION_SECONDS, ReplicaState, head::Head};
 
+use super::Stage;
 use crate::{
     decide::facts::RolloutInputs,
     observed::{
         ReplicaReport, Sight,
-        health::{Lapse, PodHealth},
+        health::{FirstReady, Lapse, PodHealth},
     },
 };
 
@@ -27,6 +28,27 @@ fn stop_clocks(health: &mut PodHealth, sight: &Sight) {
         .chain([&mut health.start.running_seen_at]);
     for since in clocks {
         *since = (sight.outages_after(*since)).shift_second(*since, health.listed_at);
+    }
+}
+
+/// Notes the readiness of a pod that has gained and lost it while nobody looked. Such a pod has not
+/// failed to start, which could happen by chance and would earn the change further tries.
+pub fn note_missed_readiness(inputs: &mut RolloutInputs) {
+    for pod in inputs.pods.taking_part_mut() {
+        let has_been_ready = Stage::of(pod) == Stage::Unready;
+        let health = &mut pod.health;
+        let Some((began, down)) = health.start.running_since.zip(health.lasting()) else {
+            continue;
+        };
+        let was_unseen = inputs.sight.shift_second(began, down.from) > began;
+        let missed = FirstReady {
+            at: began,
+            seen_at: down.seen_at,
+            took: 0,
+        };
+        if has_been_ready && was_unseen {
+            health.start.ready.get_or_insert(missed);
+        }
     }
 }
 

@@ -220,3 +220,16 @@ fn a_pod_that_gets_a_change_during_its_start_is_judged_by_that_start() {
     // Its start had failed before the change.
     assert_eq!(starting_since(900).rule_at(1040), WAITS);
 }
+
+#[test]
+fn a_pod_that_was_ready_only_while_nobody_looked_has_not_failed_to_start() {
+    let has_been_ready = |trial: Trial, lost_at| {
+        let unlisted = trial.down_since(lost_at).with_canary(|pod, _| {
+            (pod.health.start.ready, pod.health.start.running_since) = (None, Some(1002));
+        });
+        unlisted.at(1100).canary().0.health.start.ready.is_some()
+    };
+    assert!(has_been_ready(step().blind(Outage, 1003, 1080), 1020));
+    assert!(!has_been_ready(step().blind(Outage, 1003, 1080), 1001));
+    assert!(!has_been_ready(step(), 1020));
+}
