@@ -96,7 +96,17 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
         }
     }
     if config.spec.workload.is_some() {
-        Box::pin(protection::make_room(operator, &config, &run.snapshot)).await;
+        let is_urgent = matches!(
+            run.outcome,
+            ApplyOutcome::Blocked(BlockReason::AwaitingArchive(_))
+        );
+        Box::pin(protection::make_room(
+            operator,
+            &config,
+            &run.snapshot,
+            is_urgent,
+        ))
+        .await;
     }
     assess_at_rest(operator, &config, &run, attempt.began);
     Ok(Some(next))

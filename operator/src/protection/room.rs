@@ -20,8 +20,14 @@ use crate::{Operator, revisions};
 /// The objects of each kind that stay free for their owner, beside what one more change takes.
 const RESERVE: i64 = 2;
 
-/// Looks at the quotas whenever the history has grown. A failure is only logged.
-pub async fn make_room(operator: &Operator, config: &DistributedConfig, snapshot: &HeadSnapshot) {
+/// Looks at the quotas whenever the history has grown. A failure is only logged. `is_urgent` says
+/// that a change waits for an entry of the history.
+pub async fn make_room(
+    operator: &Operator,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+    is_urgent: bool,
+) {
     let (protections, key) = (&operator.store.protections, Key::of(config));
     let known = protections.get(&key);
     let (Some(workload), Some(head)) = (known.workload, snapshot.head()) else {
@@ -35,7 +41,11 @@ pub async fn make_room(operator: &Operator, config: &DistributedConfig, snapshot
         now: operator.store.clock.now(),
     };
     let code = &workload.template.code;
-    let may_roll_back = timeline.phase(Arrival::Stamp { code }) != Phase::Settled;
+    let may_roll_back = match timeline.phase(Arrival::Stamp { code }) {
+        Phase::Baking => true,
+        Phase::Observed => !is_urgent,
+        Phase::Settled => false,
+    };
     let good = (head.last_good.filter(|_| may_roll_back)).and_then(|good| snapshot.log.get(&good));
     let needed = [Some(&head.hash), good.map(|entry| &entry.hash)];
     let history = History {

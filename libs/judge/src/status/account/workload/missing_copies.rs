@@ -2,6 +2,7 @@
 
 use super::Facts;
 use crate::{
+    Reason,
     decide::delivery::missing_copies::endanger_new_pods,
     observed::protections::CopyObstacle,
     status::account::{Advice, Reading},
@@ -18,17 +19,23 @@ pub(super) fn because(obstacle: &CopyObstacle) -> String {
     }
 }
 
-/// Adds the obstacle to a state in which the sources hold a change that the pods must not get.
+/// Adds the obstacle to a state in which the sources hold a change that the pods must not get, or
+/// that waits for the history.
 pub(super) fn explain(facts: &Facts<'_>, reading: Reading) -> Reading {
-    let obstacle = facts.inputs.protected.copy_obstacle.as_ref();
-    let Some(obstacle) = obstacle.filter(|_| endanger_new_pods(facts.head, facts.inputs)) else {
+    let Some(obstacle) = &facts.inputs.protected.copy_obstacle else {
         return reading;
     };
-    let clause = format!(
-        "a new pod would read the change, so Quorate replaces no serving pod: it can make no \
-         copies, because {}",
-        because(obstacle)
-    );
+    let because = because(obstacle);
+    let clause = if endanger_new_pods(facts.head, facts.inputs) {
+        format!(
+            "a new pod would read the change, so Quorate replaces no serving pod: it can make no \
+             copies, because {because}"
+        )
+    } else if facts.conditions.reason == Reason::AwaitingArchive {
+        because
+    } else {
+        return reading;
+    };
     let without_output = (reading.without_output.clone()).map(|plain| format!("{plain}; {clause}"));
     let quota = match obstacle {
         CopyObstacle::Quota { name, .. } => Some(name.clone()),

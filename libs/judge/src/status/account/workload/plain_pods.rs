@@ -74,7 +74,7 @@ pub(super) fn note_on_strays(facts: &Facts<'_>) -> Option<String> {
     let strays = Strays::of(facts.head, facts.inputs);
     let names = name_list(strays.all().map(|row| row.pod.name.as_str()));
     let remedy = if endanger_new_pods(facts.head, facts.inputs) {
-        "and so would their successors"
+        "but Quorate leaves them, because a new pod would get no copies either"
     } else if strays.need_a_person() {
         "so delete them when the workload can do without them"
     } else {
