@@ -3,6 +3,9 @@
 
 use quorate_images as images;
 
+/// How the program is linked. Cargo links it again when this changes: hack/release/static.sh.
+const _: Option<&str> = option_env!("QUORATE_LINK");
+
 fn main() -> anyhow::Result<()> {
     let mib = |bytes: usize| {
         format!(
