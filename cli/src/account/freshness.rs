@@ -14,6 +14,7 @@ use crate::{
     exit::Result,
     installation::operators,
     observed::Awaited,
+    outcome::ConfigOutcome,
     pending,
     printer::note,
     protection::{self, Support},
@@ -24,6 +25,8 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 
 /// The time between two looks.
 const INTERVAL: Duration = Duration::from_millis(200);
+
+const UNINSTALLED: &str = "Quorate has been uninstalled, so its last status is stale";
 
 /// Gives the operator a moment, and returns the config with the reason why its account is outdated.
 pub async fn settled(
@@ -44,27 +47,51 @@ pub async fn settled(
     }
 }
 
-/// Warns if one of these namespaces has no operator to keep the accounts true. If Quorate is known
-/// to have been uninstalled, it also returns that as the reason why they are outdated.
-pub async fn warn_of_stopped_operator(cluster: &Cluster, namespaces: &[&str]) -> Option<String> {
+/// Why no operator keeps the accounts true.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Absence {
+    Uninstalled,
+    /// The operator's Deployment has no available pod.
+    Stopped,
+}
+
+impl Absence {
+    /// Says why the account of this config must not pass for the present.
+    ///
+    /// A stopped operator casts doubt only on a success that nothing else confirms. A failure keeps
+    /// its details, and [`settled`] compares a protected workload with its own count of pods.
+    pub fn doubt(self, config: &DistributedConfig) -> Option<String> {
+        let is_success = ConfigOutcome::with_applications(config) == ConfigOutcome::Ready;
+        let is_unconfirmed_success = is_success && config.spec.workload.is_none();
+        match self {
+            Self::Uninstalled => Some(UNINSTALLED.to_owned()),
+            Self::Stopped => is_unconfirmed_success.then(|| {
+                "the operator has no available pod, so nobody watches the pods".to_owned()
+            }),
+        }
+    }
+}
+
+/// Warns if one of these namespaces has no operator to keep the accounts true, and returns why.
+pub async fn warn_of_stopped_operator(cluster: &Cluster, namespaces: &[&str]) -> Option<Absence> {
     namespaces.first()?;
     let operators = operators(cluster).await.ok()?;
     if operators.is_empty() && has_had_the_chart(cluster).await {
-        let reason = "Quorate has been uninstalled, so its last status is stale";
-        note(&format!("warning: {reason}"));
-        return Some(reason.to_owned());
+        note(&format!("warning: {UNINSTALLED}"));
+        return Some(Absence::Uninstalled);
     }
     let is_stopped = |namespace: &&str| {
         let own = operators.iter().find(|operator| operator.serves(namespace));
         own.is_some_and(|operator| operator.available == 0)
     };
-    if namespaces.iter().any(is_stopped) {
-        note(&format!(
-            "warning: states and counts of pods may be outdated, because {}",
-            Support::Unavailable.text()
-        ));
+    if !namespaces.iter().any(is_stopped) {
+        return None;
     }
-    None
+    note(&format!(
+        "warning: states and counts of pods may be outdated, because {}",
+        Support::Unavailable.text()
+    ));
+    Some(Absence::Stopped)
 }
 
 /// An uninstallation leaves the chart's CRDs behind. Without them, the operator may run in a way
@@ -113,4 +140,28 @@ async fn lost_pods(cluster: &Cluster, config: &DistributedConfig) -> Option<Stri
             account.desired
         )
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_crds::Phase;
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::{config, config_with};
+
+    #[test]
+    fn a_stopped_operator_casts_doubt_only_on_an_unconfirmed_success() {
+        let failed = config_with(&|config| {
+            config.status.as_mut().unwrap().phase = Some(Phase::RolledBack);
+        });
+        let protected = config_with(&|config| {
+            let workload = json!({"kind": "Deployment", "name": "web"});
+            config.spec.workload = serde_json::from_value(workload).unwrap();
+        });
+        let configs = [config(), failed, protected];
+        let doubted = |absence: Absence| configs.each_ref().map(|of| absence.doubt(of).is_some());
+        assert_eq!(doubted(Absence::Stopped), [true, false, false]);
+        assert_eq!(doubted(Absence::Uninstalled), [true; 3]);
+    }
 }

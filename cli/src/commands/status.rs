@@ -197,7 +197,7 @@ async fn list(cluster: &Cluster, printer: Printer, options: &options::ListArgs) 
     let statuses = listed.readable;
     let subjects = statuses.iter().filter_map(|status| status.subject.as_ref());
     let served: Vec<_> = subjects.map(|subject| subject.namespace.as_str()).collect();
-    account::freshness::warn_of_stopped_operator(cluster, &served).await;
+    let absence = account::freshness::warn_of_stopped_operator(cluster, &served).await;
     if statuses.is_empty() && !listed.has_unreadable {
         let scope = if namespaces {
             "any namespace"
@@ -225,8 +225,11 @@ async fn list(cluster: &Cluster, printer: Printer, options: &options::ListArgs) 
     })?;
     // The operator cannot read such a config either.
     let unreadable = listed.has_unreadable.then_some(ConfigOutcome::Failed);
+    let unwatched = absence.map(|_| ConfigOutcome::InProgress);
     let outcomes = statuses.iter().map(|status| status.outcome);
-    Ok(ConfigOutcome::worst_exit(outcomes.chain(unreadable)))
+    Ok(ConfigOutcome::worst_exit(
+        outcomes.chain(unreadable).chain(unwatched),
+    ))
 }
 
 /// Reads the annotations of the head. Without permission they stay empty, and a note says so.

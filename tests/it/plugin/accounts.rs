@@ -37,6 +37,19 @@ fn published(env: &TestEnv<'_>) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn no_config_is_green_while_the_operator_has_no_pod() {
+    // It changes the installation, so it has its own.
+    let fixture = install().await;
+    let env = namespace(&fixture.cluster);
+    start(&env, "files: [{path: app, format: Yaml}]");
+    for (operators, code, part) in [(0, 4, "state unknown"), (1, 0, "up to date")] {
+        report_operators(&env, operators);
+        plugin(&env, "status web --exit-code").says(code, part);
+        plugin(&env, "status --exit-code").says(code, "web");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn undo_is_exact_and_its_pin_fails_a_later_deploy() {
     let fixture = shared().await;
     let env = namespace(&fixture.cluster);

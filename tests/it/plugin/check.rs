@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 use quorate_harness::{test_env::TestEnv, wait::wait_for};
 use serde_json::{Value, json};
 
-use super::{install, kubectl, namespace, plugin};
+use super::{install, kubectl, namespace, plugin, report_operators};
 
 /// Waits until a check has this result.
 pub async fn until(env: &TestEnv<'_>, name: &str, result: &str) {
@@ -32,11 +32,9 @@ async fn check_names_each_fault_of_an_installation() {
         )
         .ok();
     };
+    report_operators(&env, 0);
     plugin(&env, "check").says(3, "has no available pod");
-    patch_operator(
-        "--subresource=status",
-        json!({"status": {"replicas": 1, "readyReplicas": 1, "availableReplicas": 1}}),
-    );
+    report_operators(&env, 1);
     until(&env, "operator", "ok").await;
     let results = plugin(&env, "check -o jsonpath={.checks[?(@.result!='ok')].name}");
     assert_eq!(

@@ -28,7 +28,7 @@ use quorate_harness::{
     test_env::TestEnv,
     wait::{DEADLINE, wait_for},
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 
 struct Fixture {
@@ -73,6 +73,7 @@ async fn install() -> Fixture {
     .await
     .unwrap();
     operator.ready().await.unwrap();
+    report_operators(&env, 1);
     for name in ["heads", "injection"] {
         check::until(&env, name, "ok").await;
     }
@@ -81,6 +82,13 @@ async fn install() -> Fixture {
         cluster,
         _operator: operator,
     }
+}
+
+/// Sets how many pods the operator's Deployment has, since no controller runs here.
+fn report_operators(env: &TestEnv<'_>, count: u32) {
+    let status = json!({"replicas": count, "readyReplicas": count, "availableReplicas": count});
+    let path = "/apis/apps/v1/namespaces/quorate-system/deployments/quorate-operator/status";
+    env.cluster.merge(path, &json!({"status": status})).unwrap();
 }
 
 /// Creates a namespace with the account that pods need.

@@ -284,6 +284,8 @@ async fn refused_pods_return_or_show_in_the_status() {
     // The ReplicaSet doubles its pauses. It tries after about 82 s, and next after about 164 s.
     sleep(Duration::from_secs(90)).await;
     assert_eq!(service.app.pods(&cluster).unwrap(), []);
+    let (is_green, shown) = service.app.is_green(&cluster, "web");
+    assert!(!is_green, "{shown}");
     scale_operator(&cluster, 2).await;
 
     let is_told = within(Duration::from_secs(30), || {

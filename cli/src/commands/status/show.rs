@@ -22,9 +22,9 @@ pub async fn show(cluster: &Cluster, printer: Printer, config: DistributedConfig
     } else {
         (config, None)
     };
-    let awaited = freshness::warn_of_stopped_operator(cluster, &[&cluster.namespace])
-        .await
-        .or(awaited);
+    let absence = freshness::warn_of_stopped_operator(cluster, &[&cluster.namespace]).await;
+    let doubt = absence.and_then(|absence| absence.doubt(&config));
+    let awaited = doubt.or(awaited);
     let outcome = match awaited {
         Some(_) => ConfigOutcome::InProgress,
         None => ConfigOutcome::with_applications(&config),
