@@ -43,7 +43,7 @@ async fn no_config_is_green_while_the_operator_has_no_pod() {
     let env = namespace(&fixture.cluster);
     start(&env, "files: [{path: app, format: Yaml}]");
     for (operators, code, part) in [(0, 4, "state unknown"), (1, 0, "up to date")] {
-        report_operators(&env, operators);
+        report_operators(&fixture.cluster, operators);
         plugin(&env, "status web --exit-code").says(code, part);
         plugin(&env, "status --exit-code").says(code, "web");
     }

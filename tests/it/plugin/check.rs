@@ -32,9 +32,8 @@ async fn check_names_each_fault_of_an_installation() {
         )
         .ok();
     };
-    report_operators(&env, 0);
     plugin(&env, "check").says(3, "has no available pod");
-    report_operators(&env, 1);
+    report_operators(&fixture.cluster, 1);
     until(&env, "operator", "ok").await;
     let results = plugin(&env, "check -o jsonpath={.checks[?(@.result!='ok')].name}");
     assert_eq!(

@@ -38,7 +38,12 @@ struct Fixture {
 
 async fn shared() -> Arc<Fixture> {
     static SHARED: Shared<Fixture> = Shared::new();
-    SHARED.get(install).await
+    let available = || async {
+        let fixture = install().await;
+        report_operators(&fixture.cluster, 1);
+        fixture
+    };
+    SHARED.get(available).await
 }
 
 async fn install() -> Fixture {
@@ -73,7 +78,6 @@ async fn install() -> Fixture {
     .await
     .unwrap();
     operator.ready().await.unwrap();
-    report_operators(&env, 1);
     for name in ["heads", "injection"] {
         check::until(&env, name, "ok").await;
     }
@@ -85,10 +89,10 @@ async fn install() -> Fixture {
 }
 
 /// Sets how many pods the operator's Deployment has, since no controller runs here.
-fn report_operators(env: &TestEnv<'_>, count: u32) {
+fn report_operators(cluster: &Cluster, count: u32) {
     let status = json!({"replicas": count, "readyReplicas": count, "availableReplicas": count});
     let path = "/apis/apps/v1/namespaces/quorate-system/deployments/quorate-operator/status";
-    env.cluster.merge(path, &json!({"status": status})).unwrap();
+    cluster.merge(path, &json!({"status": status})).unwrap();
 }
 
 /// Creates a namespace with the account that pods need.
