@@ -123,16 +123,21 @@ impl ConfigOutcome {
     }
 }
 
-/// Whether a protected workload has yet to get its first ready pod, or to replace its old ones.
+/// Whether a workload has yet to get a ready pod, or to replace its old ones. New pods get time to
+/// start, so the successors of failed pods show no failure of their own yet.
 fn is_starting_pods(config: &DistributedConfig) -> bool {
-    let account = config
-        .status
-        .as_ref()
-        .and_then(|status| status.account.as_ref());
-    account.is_some_and(|account| {
+    let Some(status) = &config.status else {
+        return false;
+    };
+    let were_unhealthy = (status.conditions.iter()).any(|one| one.reason == "AlreadyUnhealthy");
+    status.account.as_ref().is_some_and(|account| {
         let has_no_ready_pod = account.ready_pods() == 0 && account.desired > 0;
-        account.state == WorkloadState::RollingOut
-            || (account.state == WorkloadState::Waiting && has_no_ready_pod)
+        match account.state {
+            WorkloadState::RollingOut => true,
+            WorkloadState::Waiting => has_no_ready_pod,
+            WorkloadState::Failing => has_no_ready_pod && !were_unhealthy,
+            _ => false,
+        }
     })
 }
 

@@ -33,9 +33,7 @@ impl PauseState {
 /// Whether rollouts of this config can be paused.
 #[must_use]
 pub fn can_pause(config: &DistributedConfig) -> bool {
-    let rollout = config.spec.rollout.as_ref();
-    config.spec.workload.is_none()
-        && rollout.is_some_and(|rollout| rollout.strategy != Strategy::Immediate)
+    config.spec.rules().strategy != Strategy::Immediate
 }
 
 /// Returns the revision and the number of the pause step at which the rollout waits.

@@ -2,6 +2,8 @@
 
 mod files_from;
 
+use std::borrow::Cow;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::{CustomResource, KubeSchema};
 use serde::{Deserialize, Serialize};
@@ -93,7 +95,8 @@ pub struct DistributedConfigSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub access: Option<Access>,
 
-    /// How a new revision reaches the pods. By default, all pods get it at once.
+    /// How a new revision reaches the pods. By default, one pod and then half of them try it first,
+    /// for at most three minutes in all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<Rollout>,
 
@@ -172,11 +175,28 @@ impl DistributedConfigSpec {
         }
     }
 
+    /// The rules that apply to a change: `rollout` with its defaults.
+    #[must_use]
+    pub fn rules(&self) -> Cow<'_, Rollout> {
+        match (&self.rollout, &self.workload) {
+            (Some(own), None) => own.with_defaults(),
+            (Some(own), Some(_)) => Cow::Owned(own.for_workload()),
+            (None, None) => Cow::Owned(Rollout::default().with_defaults().into_owned()),
+            (None, Some(_)) => Cow::Owned(Rollout::default().for_workload()),
+        }
+    }
+
+    /// Whether a change goes through the default steps of a Canary.
+    #[must_use]
+    pub fn has_default_steps(&self) -> bool {
+        self.workload.is_none() && self.rollout.as_ref().is_none_or(Rollout::has_default_steps)
+    }
+
     /// Whether pods are meant to try each change, so that none passes while there is no pod.
     #[must_use]
     pub fn expects_pods(&self) -> bool {
-        let strategy = self.rollout.as_ref().map(|rollout| rollout.strategy);
-        self.selects_pods() || strategy == Some(crate::Strategy::Canary)
+        let has_own_steps = self.rollout.iter().any(|own| !own.steps.is_empty());
+        self.selects_pods() || has_own_steps || (self.has_default_steps() && self.access.is_some())
     }
 
     /// Whether the config knows its pods without their reports, by a selector or a workload.

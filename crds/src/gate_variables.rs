@@ -1,6 +1,6 @@
 //! The variables in the query of a gate, and the mistakes in a rollout that let a bad change pass.
 
-use crate::{Gate, PrometheusGate, Rollout, RolloutProblem, Strategy};
+use crate::{Gate, PrometheusGate, Rollout, RolloutProblem};
 
 impl PrometheusGate {
     /// As [`PODS`](Self::PODS), for the ready pods that lack the revision.
@@ -100,24 +100,14 @@ impl Gate {
 }
 
 impl Rollout {
-    /// Returns what is valid in the steps and gates, but may let a bad change pass.
+    /// Returns what is valid in the gates, but may let a bad change pass.
     #[must_use]
     pub fn doubts(&self) -> Vec<RolloutProblem> {
         let doubt = |(index, gate): (usize, &Gate)| {
             let reason = gate.doubt()?;
             Some(RolloutProblem::at(["gates", &index.to_string()], reason))
         };
-        let has_own_steps = self.strategy == Strategy::Canary && !self.steps.is_empty();
-        let of_steps = (has_own_steps && self.health_gate().is_none()).then(|| {
-            RolloutProblem::at(
-                ["steps"],
-                "a Canary with its own steps has no health gate, so it stops when a canary keeps \
-                 crashing, but notices no lost readiness and evicts no broken pod: add the gate \
-                 {name: ready, podsReady: {}}",
-            )
-        });
-        let of_gates = self.gates.iter().enumerate().filter_map(doubt);
-        of_steps.into_iter().chain(of_gates).collect()
+        self.gates.iter().enumerate().filter_map(doubt).collect()
     }
 }
 
@@ -154,18 +144,5 @@ mod tests {
         let rollout = "gates: [{name: a, http: {url: 'http://$QUORATE_PODS/'}}]";
         let doubts = serde_yaml::from_str::<Rollout>(rollout).unwrap().doubts();
         assert!(doubts[0].to_string().contains("gates[0]: variables are"));
-    }
-
-    #[test]
-    fn only_steps_without_a_health_gate_are_doubted() {
-        for (rules, expected) in [
-            ("steps: [{pods: 1}]", 1),
-            ("steps: [{pods: 1}], gates: [{name: a, podsReady: {}}]", 0),
-            ("steps: []", 0),
-        ] {
-            let rollout = format!("{{strategy: Canary, {rules}}}");
-            let doubts = serde_yaml::from_str::<Rollout>(&rollout).unwrap().doubts();
-            assert_eq!(doubts.len(), expected, "{rules}");
-        }
     }
 }

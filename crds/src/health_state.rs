@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     DistributedConfigSpec, JobStarts, Releases, Returned, RolledBack, RolloutState, StartUp,
-    UnchangedSecrets, compat, head::Head, pod_id,
+    Turnover, UnchangedSecrets, compat, head::Head, pod_id,
 };
 
 /// How long a canary pod keeps a candidate after the operator has confirmed it, in seconds.
@@ -114,6 +114,16 @@ pub struct HealthState {
     /// Its canary pods that have fallen silent, or whose nodes were lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lost_canaries: Option<LostCanaries>,
+    /// The pods that have come and gone since the pending change was written.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub turnover: Option<Box<Turnover>>,
+    /// The published revision, if it had no trial because there was no pod to try it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub untried: Option<i64>,
+    /// The first revision that began under an operator which judges the health of every config.
+    /// Earlier revisions keep the rules under which they began.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub judged_from: Option<i64>,
 }
 
 /// The canary pods that a rollout has given up on, by their [`pod_id`].

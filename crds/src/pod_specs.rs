@@ -39,10 +39,6 @@ pub struct Release {
     /// The content that came with the newest pod spec.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub content: Option<ReleaseContent>,
-    /// Since when the pods of a StatefulSet have their earlier files back, so that its controller
-    /// can create the first pod of a release, if there is one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub awaited_since: Option<Timestamp>,
     /// The newest template, unless the workload has had it since its installation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deploy: Option<Deploy>,

@@ -20,9 +20,9 @@ use crate::{
 #[x_kube(validation = Rule::new("!has(self.stepBakeTime) || self.strategy == 'Canary' && !has(self.steps)").message("stepBakeTime is for a Canary without steps: give each step its own bakeTime"))]
 #[x_kube(validation = Rule::new("!has(self.onChange) || self.strategy != 'Immediate'").message("onChange requires strategy Quorum or Canary"))]
 pub struct Rollout {
-    /// Immediate (the default): every pod gets a new revision at once, and too many rejections roll
-    /// it back. Quorum: the pods check a candidate and vote, and no pod gets it before a quorum
-    /// accepts it. Canary: a few pods, the canary pods, get it first, in steps.
+    /// Canary (the default): a few pods, the canary pods, get a new revision first, in steps.
+    /// Immediate: every pod gets it at once. Quorum: the pods check a candidate and vote, and no
+    /// pod gets it before a quorum accepts it. Under each, pods that fail roll it back.
     #[serde(default)]
     pub strategy: Strategy,
 
@@ -33,7 +33,7 @@ pub struct Rollout {
 
     /// Canary: how many pods have the candidate in each step, in increasing order. After the last
     /// step, all pods get it. Without steps, one pod and then half of them run it for
-    /// stepBakeTime each, under a podsReady gate and a comparison of their error rates.
+    /// stepBakeTime each. Every step judges the health of its pods, and compares their error rates.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 20), extend("x-kubernetes-list-type" = "atomic"))]
     pub steps: Vec<Step>,
@@ -55,7 +55,8 @@ pub struct Rollout {
 
     /// How many pods may reject a revision or fail with it: a number, or a percentage of the pods
     /// that read this config, rounded down. By default 20% with Immediate, and otherwise 0. With
-    /// Quorum, it applies after the publication, and votes do not count towards it.
+    /// Quorum, it applies after the publication, and votes do not count towards it. 100% keeps a
+    /// change whatever the health of the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_rejected: Option<IntOrPercent>,
 
@@ -66,8 +67,9 @@ pub struct Rollout {
     #[serde(alias = "deadline")]
     pub progress_deadline: Option<Span>,
 
-    /// What newer content does to an active rollout. Supersede (the default): it replaces the
-    /// candidate at once. Finish: it waits for the end of the rollout.
+    /// What newer content does to an active rollout. Supersede: it replaces the candidate at once.
+    /// Finish: it waits for the end of the rollout. By default it supersedes three candidates in a
+    /// row, and waits for the fourth.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_change: Option<OnChange>,
 }
@@ -82,7 +84,7 @@ pub enum OnChange {
 }
 
 impl Rollout {
-    /// The name of the gate that a Canary without steps gets. The schema denies it to users.
+    /// The name of the health gate that every config gets. The schema denies it to users.
     pub const DEFAULT_GATE: &str = "podsReady";
 
     /// Whether this is a Canary without steps of its own.
@@ -91,23 +93,29 @@ impl Rollout {
         self.strategy == Strategy::Canary && self.steps.is_empty()
     }
 
-    /// Returns the rules that apply: a Canary without steps gets the default steps and gate.
+    /// Returns the rules that apply. They have a health gate, and a Canary has steps.
     #[must_use]
     pub fn with_defaults(&self) -> Cow<'_, Self> {
-        if !self.has_default_steps() {
-            return Cow::Borrowed(self);
+        let mut rules = Cow::Borrowed(self);
+        if self.has_default_steps() {
+            let step = |pods| Step {
+                pods: Some(pods),
+                bake_time: Some(self.step_bake_time.unwrap_or(Span::of_seconds(60))),
+                ..Step::default()
+            };
+            rules.to_mut().steps = vec![
+                step(IntOrPercent::Count(1)),
+                step(IntOrPercent::Percent(50)),
+            ];
         }
-        let step = |pods| Step {
-            pods: Some(pods),
-            bake_time: Some(self.step_bake_time.unwrap_or(Span::of_seconds(60))),
-            ..Step::default()
-        };
-        let mut rules = self.clone();
-        rules.steps = vec![
-            step(IntOrPercent::Count(1)),
-            step(IntOrPercent::Percent(50)),
-        ];
-        Cow::Owned(rules.with_health_gate())
+        if self.own_health_gate().is_none() {
+            rules.to_mut().gates.push(Gate {
+                name: Self::DEFAULT_GATE.to_owned(),
+                pods_ready: Some(PodsReady {}),
+                ..Gate::default()
+            });
+        }
+        rules
     }
 
     /// Returns the rules that apply to a protected workload, whose first new pods are the canary.
@@ -119,24 +127,26 @@ impl Rollout {
             max_rejected: self.max_rejected.or(Some(IntOrPercent::Count(0))),
             ..self.clone()
         };
-        rules.with_health_gate()
+        rules.with_defaults().into_owned()
     }
 
-    fn with_health_gate(mut self) -> Self {
-        if self.health_gate().is_none() {
-            self.gates.push(Gate {
-                name: Self::DEFAULT_GATE.to_owned(),
-                pods_ready: Some(PodsReady {}),
-                ..Gate::default()
-            });
-        }
-        self
-    }
-
-    /// The first `podsReady` gate.
+    /// The first `podsReady` gate that the user has written.
     #[must_use]
-    pub fn health_gate(&self) -> Option<&Gate> {
-        self.gates.iter().find(|gate| gate.pods_ready.is_some())
+    pub fn own_health_gate(&self) -> Option<&Gate> {
+        let mut own = self.own_gates();
+        own.find(|gate| gate.pods_ready.is_some())
+    }
+
+    /// The gates that the user has written.
+    pub fn own_gates(&self) -> impl Iterator<Item = &Gate> {
+        (self.gates.iter()).filter(|gate| gate.name != Self::DEFAULT_GATE)
+    }
+
+    /// The name of the gate that judges the health of the pods.
+    #[must_use]
+    pub fn health_gate_name(&self) -> &str {
+        self.own_health_gate()
+            .map_or(Self::DEFAULT_GATE, |gate| &gate.name)
     }
 
     /// The progress deadline, or its default.
@@ -158,7 +168,6 @@ impl Rollout {
     #[must_use]
     pub fn problems(&self, has_selector: bool) -> Vec<RolloutProblem> {
         let mut problems = Vec::new();
-        let counted = self.strategy != Strategy::Immediate;
         if self.strategy == Strategy::Quorum && !has_selector {
             let reason = format!(
                 "{} needs spec.selector, which selects the pods that vote",
@@ -179,10 +188,7 @@ impl Rollout {
             }
         }
         for (index, gate) in self.gates.iter().enumerate() {
-            if let Some(reason) = gate
-                .problem(has_selector || counted)
-                .or_else(|| gate.header_problem())
-            {
+            if let Some(reason) = gate.problem().or_else(|| gate.header_problem()) {
                 problems.push(RolloutProblem::at(["gates", &index.to_string()], reason));
             }
         }
@@ -219,11 +225,11 @@ impl fmt::Display for RolloutProblem {
 #[derive(JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Strategy {
     /// All pods at once.
-    #[default]
     Immediate,
     /// After a vote of the pods.
     Quorum,
     /// The canary pods first, in steps.
+    #[default]
     Canary,
 }
 
@@ -435,7 +441,7 @@ impl Gate {
         })
     }
 
-    fn problem(&self, knows_pods: bool) -> Option<String> {
+    fn problem(&self) -> Option<String> {
         let url = |url: &str| {
             let good = url.parse::<http::Uri>().is_ok_and(|uri| {
                 uri.authority().is_some() && matches!(uri.scheme_str(), Some("http" | "https"))
@@ -463,8 +469,7 @@ impl Gate {
             (Some(http), ..) => url(&http.url),
             (_, Some(query), _) => url(&query.url).or_else(|| query.problem()),
             (.., Some(metrics)) => path(metrics.path.as_deref()?),
-            _ => (self.pods_ready.is_some() && !knows_pods)
-                .then(|| "podsReady needs spec.selector".into()),
+            _ => None,
         }
     }
 }

@@ -1,21 +1,92 @@
-//! What a head records of the pods that start while a change is on trial: those of a restart, and
-//! those of Jobs.
+//! What a head records of the pods that start while a change is on trial: those of a restart,
+//! those that replace another pod, and those of Jobs.
 //!
 //! A program may read a setting only at its start, so a pod that was deployed with a change must
 //! have that change as its first files. Sidecars read these records before they write any files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::ContentRef;
+use crate::{ContentRef, StartUp};
 
 /// The label in which a Job's controller gives a pod the uid of its Job.
 pub const JOB_LABEL: &str = "batch.kubernetes.io/controller-uid";
 
 /// How long the further pods of a restart wait for their files at most, in seconds.
 pub const RESTART_WAIT_SECONDS: u64 = 120;
+
+/// The pods that have come and gone since a change was written.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Turnover {
+    /// Whether pods may start on the change.
+    pub stage: TurnoverStage,
+    /// When the operator first saw the change.
+    pub since: Timestamp,
+    /// By the name of each workload, the most pods that it has had since the change.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sizes: BTreeMap<String, usize>,
+    /// By the name of each workload, how its earlier pods have started.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub usual: BTreeMap<String, StartUp>,
+    /// The [`pod_id`](crate::pod_id) of each pod that starts on the change, because it replaces a
+    /// pod that has ended since.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub replacements: BTreeSet<String>,
+    /// The same for the new pods that start on the published files, as those of a scale-up do.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub additions: BTreeSet<String>,
+    /// The hash of the candidate whose rollback has ended the trial.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rejected: Option<String>,
+}
+
+/// Whether new pods may start on a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TurnoverStage {
+    /// The pods of Jobs do, and those that replace another pod.
+    Open,
+    /// A rule of the user keeps the change from them.
+    Withheld,
+    /// The change was rolled back.
+    #[serde(other)]
+    Ended,
+}
+
+impl Turnover {
+    /// The most new pods that are recorded. Further pods start on the published files.
+    pub const MAX_PODS: usize = 1000;
+
+    /// Whether pods may start on the change.
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.stage == TurnoverStage::Open
+    }
+
+    /// What is left after a rollback of the candidate with this hash: the pods that have started on
+    /// it, if there are any.
+    #[must_use]
+    pub fn after_rollback(mut self: Box<Self>, hash: &str) -> Option<Box<Self>> {
+        self.stage = TurnoverStage::Ended;
+        self.rejected = Some(hash.to_owned());
+        self.additions.clear();
+        self.sizes.clear();
+        (!self.replacements.is_empty()).then_some(self)
+    }
+
+    /// Whether the operator has yet to choose the first files of the new pod with this
+    /// [`pod_id`](crate::pod_id).
+    #[must_use]
+    pub fn is_undecided(&self, id: &str) -> bool {
+        let has_room = self.replacements.len() + self.additions.len() < Self::MAX_PODS;
+        self.is_open()
+            && has_room
+            && !self.replacements.contains(id)
+            && !self.additions.contains(id)
+    }
+}
 
 /// The newest pod template of a workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,7 +162,7 @@ impl RestartTrial {
     }
 }
 
-/// Pods of a new template that have started on older files while a change was pending.
+/// Pods that have started on older files while a change was pending.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct OlderStarts {

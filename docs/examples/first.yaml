@@ -1,5 +1,4 @@
 # A first config: defaults written here, overridden by a ConfigMap, with a password from a Secret.
-# When pods read it, add `rollout: {strategy: Canary}`, or each change reaches all of them at once.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -11,7 +11,7 @@ spec:
   files:
   - path: app.yaml                        # or .json, .toml, .properties, .env, or a template
   access: {serviceAccounts: [default]}    # whose pods may read it
-  rollout: {strategy: Canary, stepBakeTime: 15s}
+  rollout: {stepBakeTime: 15s}
 ---
 apiVersion: apps/v1
 kind: Deployment

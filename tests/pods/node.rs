@@ -1,6 +1,7 @@
 //! The main features on a real node. Helm installs the chart, and the operator, sidecars and
 //! applications are pods. All tests share one cluster in turns, since most of them disrupt it.
 
+mod defaults;
 mod limits;
 mod logs;
 mod migration;

@@ -46,7 +46,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &ImportArgs) -> R
     import.validate(&yaml)?;
     let (config, _) = import.resolve(&layers)?;
     let next = format!(
-        "no pod may read this config yet: `kubectl quorate adopt deployment/NAME -n {} --config {name} --canary` grants a workload access, and adds `rollout: {{strategy: Canary}}`, without which a change reaches all pods at once, and crashes roll nothing back",
+        "no pod may read this config yet: `kubectl quorate adopt deployment/NAME -n {} --config {name}` grants a workload access",
         cluster.namespace
     );
     if !options.apply && !printer.dry_run {

@@ -221,6 +221,8 @@ fn subjects(
     let patience = rollout.bake_time.map_or(0, Span::seconds) / 2;
     let mut tried = head.rollout_state.rollout.iter();
     let is_offer = tried.any(|active| offers::running(head, &active.proposal.hash).is_some());
+    let newest = head.revision.max(head.rollout_state.highest);
+    let heeds_health = inputs.defaults.heeds_health(newest);
     let can_answer = |new: &&Exposure<'_>| match (&new.pod.health.origin, new.baseline()) {
         // The pod may be failing on a revoked password, until it has read the new one.
         _ if is_offer && inputs.now.as_second() < new.since + Times::RELOAD => false,
@@ -228,8 +230,8 @@ fn subjects(
             new.is_steady(patience.cast_signed())
         }
         (Some(_), _) => new.pod.ready,
-        // A `podsReady` gate knows better whose fault it is that a pod is not ready.
-        (None, Baseline::Healthy) => new.pod.ready || rollout.health_gate().is_none(),
+        // The health gate knows better whose fault it is that a pod is not ready.
+        (None, Baseline::Healthy) => new.pod.ready || !heeds_health,
         (None, Baseline::Unhealthy | Baseline::Unknown) => new.is_steady(0),
     };
     let new: Vec<_> = groups

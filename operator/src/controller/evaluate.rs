@@ -1,6 +1,6 @@
 //! Decides on a run's action, from pods, reports and gate results that are recent enough.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use quorate_crds::{DistributedConfig, Strategy};
 use quorate_judge::{
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use super::{RunError, gates, polling, run::Run};
 use crate::{
     Operator, compat,
-    observe::{ReadError, logs, pods},
+    observe::{ReadError, logs, pods, starting_pods},
     store::Store,
 };
 
@@ -41,15 +41,17 @@ pub(super) async fn decide_run(
         let recognized = recognized.map_err(ReadError::Head)?;
         preliminary = recognized.map(|state| Preliminary::OutdatedRecords(Box::new(state)));
     }
-    let mut relisted = false;
+    let (mut relisted, mut starting) = (false, BTreeSet::new());
     loop {
-        let inputs = RolloutInputs {
+        let mut inputs = RolloutInputs {
             relisted,
+            is_rotation: desired.as_ref().is_ok_and(|new| new.is_rotation),
             preliminary: preliminary.clone(),
             has_awaited_trial: (snapshot.head())
                 .is_some_and(|head| polling::has_awaited_trial(store, config, head)),
             ..pods::rollout_inputs(store, config, snapshot)
         };
+        inputs.starting_workloads.append(&mut starting);
         let context = DecisionInput {
             spec: &config.spec,
             observed: &snapshot.observed,
@@ -72,6 +74,12 @@ pub(super) async fn decide_run(
             }
         }
         if matches!(decision.action, Action::Relist) && !relisted && preliminary.is_none() {
+            // This list comes first, since a pod leaves it by getting its files and reporting.
+            if inputs.has_no_pod_for_steps() && may_hide_starting_pods(config) {
+                starting = Box::pin(starting_pods::list_workloads(client, config))
+                    .await
+                    .map_err(ReadError::Head)?;
+            }
             // Boxed because the future is large, and each run holds it.
             Box::pin(strong_reads(operator, config, snapshot)).await?;
             relisted = true;
@@ -79,6 +87,11 @@ pub(super) async fn decide_run(
         }
         return Ok((decision, inputs));
     }
+}
+
+/// Whether the config is meant for pods, and knows them only by their reports.
+const fn may_hide_starting_pods(config: &DistributedConfig) -> bool {
+    config.spec.selector.is_none() && config.spec.access.is_some()
 }
 
 /// Lists the pods again if the decision depends on their health, or an unknown pod has reported.

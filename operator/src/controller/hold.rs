@@ -280,8 +280,7 @@ pub(super) fn verdict(
     };
     let is_stopped = config.spec.pin.is_some() || config.spec.suspend;
     let is_published = head.hash == *hash || head.inputs == *inputs;
-    let is_baking =
-        snapshot.baking_since().is_some() || (passed::was_cut_short(head) && passed::is_open(head));
+    let is_baking = snapshot.baking_since().is_some() || passed::is_owed(head);
     let mut rolled_back = head.rollout_state.rolled_back.iter();
     let is_rejected = rolled_back.any(|entry| entry.hash == *hash || entry.inputs == *inputs);
     let inputs = inputs.as_deref().map(Desired::without_selected);

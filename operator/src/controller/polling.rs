@@ -30,18 +30,21 @@ const UNDER_WATCH: u64 = 10;
 
 /// The interval during a rollout or a bake time.
 pub(super) fn while_active(store: &Store, config: &DistributedConfig) -> Duration {
-    if rollout_of(&config.spec).health_gate().is_none() {
-        return PODS_AGE;
-    }
+    let wanted = wanted_while_active(store, config);
+    store
+        .list_pace
+        .stretched(&Key::of(config), Some(wanted))
+        .unwrap_or(wanted)
+}
+
+fn wanted_while_active(store: &Store, config: &DistributedConfig) -> Duration {
     PODS_AGE.min(Duration::from_secs(1) + for_pods(store.pod_changes(&Key::of(config)).0))
 }
 
 /// Whether another config waits for the published revision to pass.
 pub(super) fn has_awaited_trial(store: &Store, config: &DistributedConfig, head: &Head) -> bool {
-    let is_awaited = || {
-        store.is_awaited(config)
-            || (passed::was_cut_short(head) && store.are_layers_awaited(config))
-    };
+    let is_awaited =
+        || store.is_awaited(config) || (passed::is_owed(head) && store.are_layers_awaited(config));
     passed::is_open(head) && !config.spec.suspend && is_awaited()
 }
 
@@ -80,8 +83,18 @@ pub(super) fn interval(
     if config.spec.workload.is_some() {
         return protection::interval(store, config, snapshot.head());
     }
+    let wanted = wanted_interval(store, config, snapshot);
+    store.list_pace.stretched(&Key::of(config), wanted)
+}
+
+/// The same for a config with a sidecar, if it were the only one.
+fn wanted_interval(
+    store: &Store,
+    config: &DistributedConfig,
+    snapshot: &HeadSnapshot,
+) -> Option<Duration> {
     if snapshot.is_active() {
-        return Some(while_active(store, config));
+        return Some(wanted_while_active(store, config));
     }
     let (pods, last_incident) = store.pod_changes(&Key::of(config));
     let mut restarts = store.delivery(config).restarts.into_iter();
@@ -110,10 +123,9 @@ pub(super) fn interval(
         now: lately,
     };
     let follows_rollback = state.rolled_back.as_ref().is_some_and(|last| {
-        rollout.health_gate().is_some()
-            && times
-                .observation_after(last.at, 0)
-                .covers(lately.as_second())
+        times
+            .observation_after(last.at, 0)
+            .covers(lately.as_second())
     });
     let is_watched =
         timeline.is_observed() || follows_rollback || returns::is_open(head, times, now);
@@ -137,7 +149,7 @@ pub(super) fn interval(
     let seconds = (age / 2).clamp(AFTER_NEWS.0, longest);
     // A container that restarts in place is the first to start on the published revision.
     let may_fall_back = !fallback::needed(head).is_empty() || of_release.is_some();
-    (pods > 0 && (age < Times::UNGATED_OBSERVATION + AFTER_NEWS.1 || is_watched || may_fall_back))
+    (pods > 0 && (age < Times::FIRST_OBSERVATION + AFTER_NEWS.1 || is_watched || may_fall_back))
         .then(|| Duration::from_secs(seconds) + for_pods(pods))
 }
 

@@ -60,6 +60,7 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
         .filter(|c| c.metadata.deletion_timestamp.is_none())
     else {
         operator.agreements.close(key);
+        operator.store.list_pace.stretched(key, None);
         return Ok(None);
     };
     let (attempt, mut access) = (Attempt::begin(operator, &config), None);
@@ -186,7 +187,7 @@ async fn finish(
     let is_active = run.snapshot.active_rollout().is_some();
     // Pods that appear meanwhile are counted from the next run on.
     let age = match run.outcome {
-        _ if is_active => PODS_AGE,
+        _ if is_active => PODS_AGE.max(polling::while_active(store, config)),
         // These pods are about to be annotated.
         ApplyOutcome::Published { .. } if operator.refresh_volumes => Duration::ZERO,
         _ => IDLE_PODS_AGE,
@@ -224,7 +225,6 @@ async fn finish(
         written: run.written.as_deref(),
         inputs: &inputs,
         pods_without_files: store.pods_without_files(&key),
-        has_fixed_pods: store.has_fixed_pods(&key),
         delivery: &store.delivery(config),
     }
     .conditions();
@@ -290,7 +290,6 @@ fn next_run(config: &DistributedConfig, run: &Run) -> Duration {
     let next_evaluation = progress
         .and_then(|progress| progress.recheck_after)
         .map(Duration::from_secs);
-    let next_listing = run.snapshot.active_rollout().map(|_| PODS_AGE);
     let next_agreement = config.spec.agreement.as_ref().map(|_| agreement::RESYNC);
     let next_archiving = run.snapshot.unarchived().map(|_| match run.outcome {
         // A first failure is most often the only one.
@@ -305,7 +304,6 @@ fn next_run(config: &DistributedConfig, run: &Run) -> Duration {
         next_archiving,
         run.findings.recheck_after,
         next_evaluation,
-        next_listing,
         next_agreement,
     ]
     .into_iter()

@@ -42,8 +42,7 @@ pub(super) async fn mend(
     snapshot: &HeadSnapshot,
 ) -> Option<Duration> {
     let (head, rollout) = (snapshot.head()?, rollout_of(&config.spec));
-    let is_watched = rollout.health_gate().is_some() && head.previous_hash.is_some();
-    if !is_watched && head.rollout_state.health.victims.is_none() {
+    if head.previous_hash.is_none() && head.rollout_state.health.victims.is_none() {
         return None;
     }
     let (store, key) = (&operator.store, Key::of(config));

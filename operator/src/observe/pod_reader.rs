@@ -45,7 +45,6 @@ impl<'a> PodReader<'a> {
     /// Returns `None` for a pod that plays no part.
     pub fn read(&self, object: &PodObject) -> Option<Pod> {
         let (config, name) = (self.config, &self.name);
-        let is_gated = self.rollout.health_gate().is_some();
         let mut pod = read_pod(object, &self.rollout.steps, Timestamp::now())?;
         let is_reporting = self.reports.contains_key(&pod.uid);
         if pod.health.lifetime == Lifetime::Succeeded {
@@ -59,9 +58,9 @@ impl<'a> PodReader<'a> {
             pod.health.origin = Some(Box::new(fixed_content::origin(object, &pin)));
         }
         if pod.health.lifetime == Lifetime::Evicted {
-            return is_gated.then_some(pod);
+            return Some(pod);
         }
-        pod.health.code = is_gated.then(|| health::code(&object.spec));
+        pod.health.code = Some(health::code(&object.spec));
         pod.health.is_told = health::readers::is_told(&object.metadata, name);
         pod.health.has_sidecar = health::waiting::has_sidecar(&object.metadata, &object.spec, name);
         if pod.health.has_sidecar || is_reporting {

@@ -16,13 +16,16 @@ use quorate_client::{ApiError, Raw};
 use quorate_coordination::Lamport;
 use quorate_crds::{
     ActiveRollout, ConfigReplica, DistributedConfig, Phase, Placement, RestartState, RollbackCause,
-    Rollout, RolloutControl, Step, names,
+    RolloutControl, Step, names,
 };
 use quorate_judge::{
     Key,
     decide::{
         delivery::pin,
-        facts::{ProtectedFacts, RestartOutcome, RolloutInputs, Runs, Times, Verdict, rollout_of},
+        facts::{
+            Defaults, ProtectedFacts, RestartOutcome, RolloutInputs, Runs, Times, Verdict,
+            rollout_of,
+        },
         interpret,
         verdict::good,
     },
@@ -133,11 +136,12 @@ pub fn rollout_inputs(
         has_lost_pods: store.has_lost_pods(&key),
         oldest_starting_pod: store.starting_pods.oldest_of(&key),
         guards: guards::of(store, &key),
-        compares_error_rates: config
-            .spec
-            .rollout
-            .as_ref()
-            .is_some_and(Rollout::has_default_steps),
+        defaults: Defaults::default(),
+        starting_workloads: store.starting_pods.workloads(config),
+        restarted_workloads: (restarts.iter())
+            .map(|restart| restart.workload.name.clone())
+            .collect(),
+        is_rotation: false,
         replicas,
         notified_revisions,
         is_held: is_held && workload.is_some(),

@@ -1,13 +1,17 @@
 //! Watches the pods with a sidecar until they start, so that a config learns at once of one that
-//! may not read it, has a new template, or belongs to a Job. Other pods cause no run.
+//! may not read it, has a new template, belongs to a Job, or starts during a trial. Other pods
+//! cause no run.
 
-use std::{collections::HashSet, time::Duration};
+use std::{
+    collections::{BTreeSet, HashSet},
+    time::Duration,
+};
 
 use futures::{StreamExt, future::join_all};
 use jiff::Timestamp;
-use kube::{api::ListParams, runtime::watcher::Event};
-use quorate_client::Raw;
-use quorate_crds::DistributedConfig;
+use kube::{Client, api::ListParams, runtime::watcher::Event};
+use quorate_client::{ApiError, Raw};
+use quorate_crds::{DistributedConfig, pod_id};
 use quorate_injection::LABEL;
 use quorate_judge::{
     Key,
@@ -21,7 +25,7 @@ use super::{
 };
 use crate::{
     Operator,
-    api::scopes,
+    api::{call, scopes},
     store::{
         Store,
         starting_pods::{Admission, StartingPod},
@@ -53,12 +57,34 @@ pub async fn watch(operator: &Operator) {
     join_all(scopes.into_iter().map(|scope| follow(operator, scope))).await;
 }
 
+fn pending() -> ListParams {
+    ListParams::default()
+        .labels(&format!("{LABEL}=true"))
+        .fields("status.phase=Pending")
+}
+
+/// Lists the workloads of the pods that wait for a config, by quorum. The watch may lag, and a
+/// config without a selector has no other list that shows such pods.
+///
+/// # Errors
+/// Those of the API server.
+pub async fn list_workloads(
+    client: &Client,
+    config: &DistributedConfig,
+) -> Result<BTreeSet<String>, ApiError> {
+    let (key, mut workloads) = (Key::of(config), BTreeSet::new());
+    let (api, params) = (pods::api(client, &key.namespace), pending());
+    let listed = quorate_client::list(&api, &params, |raw| {
+        let pod = waiting::starting(&pods::parse(&raw));
+        workloads.extend(pod.and_then(|pod| pod.workload_for(config)));
+    });
+    call(|| format!("list the starting pods of {key}"), listed).await?;
+    Ok(workloads)
+}
+
 async fn follow(operator: &Operator, scope: Option<&str>) {
     let (store, api) = (&operator.store, pods::api_in(&operator.client, scope));
-    let params = ListParams::default()
-        .labels(&format!("{LABEL}=true"))
-        .fields("status.phase=Pending");
-    let mut events = quorate_client::watch(api, params, LONGEST_DELAY);
+    let mut events = quorate_client::watch(api, pending(), LONGEST_DELAY);
     let mut unlisted = HashSet::new();
     while let Some(event) = events.next().await {
         match event {
@@ -124,17 +150,24 @@ fn record(store: &Store, (namespace, uid): &(String, String), pod: Option<&Start
     }
 }
 
-/// Whether the config's head lacks this template, or a change is on trial with its restart. Its
-/// sidecars may then wait for the operator.
+/// Whether the config's head lacks this template, or a change is on trial that its pods may start
+/// on. Its sidecars may then wait for the operator.
 fn is_unlisted(store: &Store, key: &Key, template: &PodTemplate) -> bool {
     let snapshot = store.head(key).1;
     let head = snapshot.as_ref().and_then(HeadSnapshot::head);
     head.is_some_and(|head| {
-        let release = head.rollout_state.health.releases.get(&template.workload);
-        release.is_none_or(|release| {
-            let restart = release.deploy.as_ref().and_then(|of| of.restart.as_ref());
-            !release.current.has(&template.hash) || restart.is_some_and(|trial| !trial.has_ended)
-        })
+        let health = &head.rollout_state.health;
+        let is_undecided = (health.turnover.as_ref())
+            .is_some_and(|turnover| turnover.is_undecided(&pod_id(&template.pod)));
+        is_undecided
+            || health
+                .releases
+                .get(&template.workload)
+                .is_none_or(|release| {
+                    let restart = release.deploy.as_ref().and_then(|of| of.restart.as_ref());
+                    !release.current.has(&template.hash)
+                        || restart.is_some_and(|trial| !trial.has_ended)
+                })
     })
 }
 

@@ -22,6 +22,7 @@ mod heads;
 mod holds;
 mod inputs;
 mod inspections;
+mod list_pace;
 mod milestone;
 pub mod outputs;
 pub mod pod_watch;
@@ -110,6 +111,8 @@ pub struct Store {
     pub inputs: InputSecrets,
     /// The protected workloads.
     pub protections: Protections,
+    /// How often each config lists its pods.
+    pub list_pace: list_pace::ListPace,
     /// The pods whose sidecar has no files yet.
     pub starting_pods: starting_pods::StartingPods,
     /// The controllers whose pods the webhook has refused.

@@ -308,18 +308,6 @@ impl Store {
         }
     }
 
-    /// Whether that list has a pod whose content is fixed.
-    #[must_use]
-    pub fn has_fixed_pods(&self, key: &Key) -> bool {
-        let inner = self.lock();
-        let mut pods = inner
-            .entries
-            .get(key)
-            .into_iter()
-            .flat_map(|entry| &entry.pods.pods);
-        pods.any(|pod| pod.health.origin.is_some())
-    }
-
     /// The pods of that list that wait for their first files and do not report: their names, and
     /// what to do.
     #[must_use]

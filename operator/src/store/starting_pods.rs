@@ -1,7 +1,7 @@
 //! The pods whose sidecar has no files yet. Without the right to read a config, such a
 //! pod cannot report that it waits.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use kube::core::{Selector, SelectorExt};
 use parking_lot::Mutex;
@@ -47,15 +47,30 @@ impl StartingPod {
         named.all(|account| *account != self.account)
     }
 
-    /// Its template, if it will follow the published Secret of this config and judge it.
+    /// Whether it will follow the published Secret of this config, and judge it.
+    fn follows(&self, config: &DistributedConfig) -> bool {
+        let is_selected = || {
+            config.spec.selector.clone().is_none_or(|selector| {
+                Selector::try_from(selector).is_ok_and(|selector| selector.matches(&self.labels))
+            })
+        };
+        let name = config.metadata.name.as_ref();
+        name.is_some_and(|name| self.configs.contains(name) && !self.pins.contains(name))
+            && is_selected()
+    }
+
+    /// The name of its workload, if it follows this config and belongs to no Job. The name is empty
+    /// for a pod without a workload.
+    #[must_use]
+    pub fn workload_for(&self, config: &DistributedConfig) -> Option<String> {
+        let workload = self.template.as_ref().map(|of| of.workload.clone());
+        (self.job.is_none() && self.follows(config)).then(|| workload.unwrap_or_default())
+    }
+
+    /// Its template, if it follows this config.
     #[must_use]
     pub fn template_for(&self, config: &DistributedConfig) -> Option<&PodTemplate> {
-        let name = config.metadata.name.as_ref()?;
-        let is_selected = config.spec.selector.clone().is_none_or(|selector| {
-            Selector::try_from(selector).is_ok_and(|selector| selector.matches(&self.labels))
-        });
-        let follows = self.configs.contains(name) && !self.pins.contains(name);
-        self.template.as_ref().filter(|_| follows && is_selected)
+        self.template.as_ref().filter(|_| self.follows(config))
     }
 
     /// The same for the pod of a Job, which the selector need not have.
@@ -144,6 +159,16 @@ impl StartingPods {
         let pods = all.get(&key.namespace).into_iter();
         pods.flat_map(BTreeMap::values)
             .filter_map(template)
+            .collect()
+    }
+
+    /// The workloads of the pods that wait for this config.
+    #[must_use]
+    pub fn workloads(&self, config: &DistributedConfig) -> BTreeSet<String> {
+        let all = self.0.lock();
+        let pods = all.get(&Key::of(config).namespace).into_iter();
+        pods.flat_map(BTreeMap::values)
+            .filter_map(|entry| entry.pod.workload_for(config))
             .collect()
     }
 

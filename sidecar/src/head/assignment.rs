@@ -1,5 +1,5 @@
 //! Decides which files a pod has because of what was deployed with it: a new pod spec, a restart or
-//! a Job. Pure.
+//! a Job, or because it replaces another pod during a trial. Pure.
 
 use std::time::Duration;
 
@@ -63,7 +63,12 @@ impl Identity<'_> {
 
 /// The files of a Job's pod, unless those are the files of any other pod.
 fn of_job(published: &ContentRef, state: &RolloutState, pod: Identity<'_>) -> Option<Assignment> {
-    let Some(job) = state.health.jobs.get(pod.job?) else {
+    let job = state.health.jobs.get(pod.job?);
+    let is_admitted = (state.health.turnover.as_ref()).is_some_and(|turnover| turnover.is_open());
+    if is_admitted && job.is_none_or(|job| !job.gets_change) {
+        return starting_on(canary(state), pod);
+    }
+    let Some(job) = job else {
         let was_just_rejected = (state.rolled_back.iter())
             .any(|rollback| pod.now.as_second() - rollback.at.as_second() < JOB_AFTER_ROLLBACK);
         let may_get_change = state.rollout.is_some() || was_just_rejected;
@@ -97,7 +102,31 @@ fn of_restart(
             FurtherPods::StartOnChange | FurtherPods::StartOnPublished => None,
         };
     }
-    let Some(active) = canary.filter(|active| active.proposal.hash == trial.hash) else {
+    starting_on(canary.filter(|of| of.proposal.hash == trial.hash), pod)
+}
+
+/// The files of a pod of a known template, if it replaces a pod that has ended since the change.
+fn of_replacement(state: &RolloutState, pod: Identity<'_>) -> Option<Assignment> {
+    let (turnover, id) = (state.health.turnover.as_ref()?, pod_id(pod.uid));
+    if turnover.is_open() && turnover.replacements.contains(&id) {
+        return starting_on(canary(state), pod);
+    }
+    let is_awaited = turnover.is_undecided(&id) && !pod.is_unconfirmed;
+    pod.wait(WAIT_FOR_OPERATOR).filter(|_| is_awaited)
+}
+
+/// The canary rollout that is going on.
+fn canary(state: &RolloutState) -> Option<&ActiveRollout> {
+    (state.rollout.as_ref()).filter(|active| active.mode.step().is_some())
+}
+
+/// The candidate for a pod that is to start on it, unless the pod has other files already. A
+/// rollout that has yet to begin is awaited for a moment.
+fn starting_on(canary: Option<&ActiveRollout>, pod: Identity<'_>) -> Option<Assignment> {
+    if pod.is_unconfirmed {
+        return None;
+    }
+    let Some(active) = canary else {
         return pod.wait(WAIT_FOR_OPERATOR);
     };
     let has_no_other_files = match pod.active {
@@ -128,7 +157,7 @@ pub fn assignment(published: &ContentRef, state: &RolloutState, pod: Identity<'_
     if release.is_probe(&pod_id(pod.uid)) {
         return Assignment::Published;
     }
-    let canary = (state.rollout.as_ref()).filter(|active| active.mode.step().is_some());
+    let canary = canary(state);
     let deploy = (release.deploy.as_ref()).filter(|deploy| deploy.template == template);
     let restart = deploy.and_then(|deploy| deploy.restart.as_ref());
     if let Some(trial) = restart.filter(|trial| !trial.has_ended && trial.hash != published.hash)
@@ -165,7 +194,7 @@ pub fn assignment(published: &ContentRef, state: &RolloutState, pod: Identity<'_
     match (&spec.needs, held) {
         (Some(candidate), _) => Assignment::Candidate(candidate.clone()),
         (None, Some(revision)) => Assignment::Older(revision),
-        (None, None) => by_list(),
+        (None, None) => of_replacement(state, pod).unwrap_or_else(by_list),
     }
 }
 
@@ -289,6 +318,51 @@ mod tests {
             ("others have rejected it", of_job(&lately, record(5, true)), Candidate(content(5))),
             ("a later Job", of_job(&canary(5), record(5, false)), Published),
             ("it is published", of_job(&json!({}), record(4, true)), Published),
+        ];
+        for (case, found, expected) in cases {
+            assert_eq!(found, expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn a_replacement_and_every_job_start_on_the_change_under_the_default_steps() {
+        let files = |(stage, list): (&str, &str), job: Option<&str>, active: Option<i64>| {
+            let mut state: RolloutState = from_value(canary(5)).unwrap();
+            state.health = from_value(json!({
+                "releases": {"web": {"current": {"templates": ["t"]}}},
+                "turnover": {"stage": stage, "since": "2026-01-01T00:00:00Z", list: [pod_id("p")]},
+            }))
+            .unwrap();
+            let set = active.map(|revision| FileSet {
+                revision,
+                hash: format!("h{revision}"),
+                candidate: Some(format!("c{revision}")),
+                files: Vec::new(),
+            });
+            let pod = Identity {
+                uid: "p",
+                template: job.is_none().then_some("t"),
+                job,
+                active: set.as_ref(),
+                waited: Duration::ZERO,
+                is_unconfirmed: false,
+                now: Timestamp::UNIX_EPOCH,
+            };
+            assignment(&content(4), &state, pod)
+        };
+        let (replaces, unlisted) = (("Open", "replacements"), ("Open", "others"));
+        let waits = Undecided(WAIT_FOR_OPERATOR);
+        #[rustfmt::skip]
+        let cases = [
+            ("a replacement", files(replaces, None, None), Candidate(content(5))),
+            ("it keeps the change", files(replaces, None, Some(5)), Candidate(content(5))),
+            ("it has older files", files(replaces, None, Some(4)), Published),
+            ("a scale-up", files(("Open", "additions"), None, None), Published),
+            ("undecided", files(unlisted, None, None), waits.clone()),
+            ("in a pause", files(("Withheld", "replacements"), None, None), Published),
+            ("a Job", files(unlisted, Some("j"), None), Candidate(content(5))),
+            ("a Job that runs", files(unlisted, Some("j"), Some(4)), Published),
+            ("a Job in a pause", files(("Withheld", "others"), Some("j"), None), waits),
         ];
         for (case, found, expected) in cases {
             assert_eq!(found, expected, "{case}");

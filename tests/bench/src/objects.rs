@@ -49,7 +49,8 @@ pub fn named(name: &str) -> ObjectMeta {
 pub fn config(name: &str, sample: usize) -> Result<DistributedConfig> {
     Ok(serde_json::from_value(json!({
         "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig", "metadata": {"name": name},
-        "spec": {"layers": [{"name": "all", "inline": {"value": payload(sample)}}], "files": [{"path": "value.json"}]}
+        "spec": {"layers": [{"name": "all", "inline": {"value": payload(sample)}}], "files": [{"path": "value.json"}],
+            "rollout": {"strategy": "Immediate"}}
     }))?)
 }
 

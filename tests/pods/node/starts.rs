@@ -8,14 +8,14 @@ use serde_json::{Value, json};
 use super::{TestApp, cluster};
 
 /// A release of the chart in `starts`, in a namespace of its own.
-struct Release<'a> {
-    cluster: &'a Cluster,
-    app: TestApp,
+pub(super) struct Release<'a> {
+    pub cluster: &'a Cluster,
+    pub app: TestApp,
     values: Value,
 }
 
 impl<'a> Release<'a> {
-    fn install(cluster: &'a Cluster, base: &Value, values: &Value) -> Self {
+    pub fn install(cluster: &'a Cluster, base: &Value, values: &Value) -> Self {
         let mut release = Self {
             cluster,
             app: TestApp::new(cluster),
@@ -25,11 +25,11 @@ impl<'a> Release<'a> {
         release
     }
 
-    fn deploy(&mut self, changes: &Value) -> anyhow::Result<String> {
+    pub fn deploy(&mut self, changes: &Value) -> anyhow::Result<String> {
         for (name, value) in changes.as_object().unwrap() {
             self.values[name] = value.clone();
         }
-        let path = self.cluster.folder().join("values.json");
+        let path = (self.cluster.folder()).join(format!("{}.json", self.app.namespace));
         fs::write(&path, self.values.to_string())?;
         let chart = root().join("tests/pods/node/starts");
         let [chart, path] = [chart, path].map(|path| path.display().to_string());
@@ -43,14 +43,14 @@ impl<'a> Release<'a> {
     }
 
     /// What a program has printed at its last start.
-    fn started_on(&self, name: &str) -> Result<String, String> {
+    pub fn started_on(&self, name: &str) -> Result<String, String> {
         let log = self.app.kubectl(self.cluster, &["logs", name, "-c", "app"]);
         Ok(log.map_err(|error| error.to_string())?.trim().to_owned())
     }
 
     /// Waits until all pods are ready, and have started on this value. Returns how many have
     /// crashed.
-    async fn until_all_run(&self, value: &str) -> usize {
+    pub async fn until_all_run(&self, value: &str) -> usize {
         let replicas = self.values["replicas"].as_u64().unwrap_or(2);
         wait_for(&format!("all pods to run {value}"), || async {
             let pods = self.app.pods(self.cluster)?;
@@ -66,7 +66,7 @@ impl<'a> Release<'a> {
         .unwrap()
     }
 
-    fn warnings(&self) -> String {
+    pub fn warnings(&self) -> String {
         let config = self.app.get(self.cluster, &["dcfg", "web"]);
         let warnings = config.map(|config| config["status"]["warnings"].clone());
         warnings.unwrap_or_default().to_string()

@@ -25,14 +25,13 @@ pub struct Config {
 /// The `rollout` of such a config, but for the workload's [`Gate`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Rollout {
-    Absent,
+    /// Immediate, and nothing else.
+    AtOnce,
     /// A Canary without steps of its own.
     DefaultSteps,
     /// A Canary with one step of one pod.
-    OwnSteps {
-        has_health_gate: bool,
-    },
-    /// With a bake time and the health gate.
+    OwnSteps,
+    /// With a bake time.
     Immediate,
     /// With the same.
     Quorum,
@@ -40,15 +39,7 @@ pub enum Rollout {
 
 impl Rollout {
     pub const fn is_canary(self) -> bool {
-        matches!(self, Self::DefaultSteps | Self::OwnSteps { .. })
-    }
-
-    pub const fn has_health_gate(self) -> bool {
-        match self {
-            Self::Absent => false,
-            Self::OwnSteps { has_health_gate } => has_health_gate,
-            Self::DefaultSteps | Self::Immediate | Self::Quorum => true,
-        }
+        matches!(self, Self::DefaultSteps | Self::OwnSteps)
     }
 }
 

@@ -27,15 +27,11 @@ pub fn note(config: &DistributedConfig, workload: &Value, is_wanted: bool) -> Op
         (Some(selector), true) => Some(format!(
             "--apply gives the config rollout: {{strategy: Canary}} and selector: {selector}"
         )),
-        (Some(_), false) => Some(
-            "each change will reach all pods at once: add --canary to try it on a few pods first"
-                .into(),
-        ),
         (None, true) => Some(
             "warning: --canary changes nothing, because the config has a rollout or a selector already, or the workload has no selector"
                 .into(),
         ),
-        (None, false) => None,
+        (_, false) => None,
     }
 }
 

@@ -193,11 +193,7 @@ impl Page for ConfigPage {
 
 /// Returns the rules of the rollout, with times in seconds.
 fn rollout(config: &DistributedConfig) -> Value {
-    let rules = config.spec.rollout.clone().unwrap_or_default();
-    let rules = match config.spec.workload {
-        Some(_) => rules.for_workload(),
-        None => rules.with_defaults().into_owned(),
-    };
+    let rules = config.spec.rules();
     let status = config.status.as_ref();
     let voters = status.and_then(|status| status.candidate.as_ref()?.total.try_into().ok());
     let quorum = rules.quorum.unwrap_or_default();

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use jiff::Timestamp;
 use quorate_crds::{
-    DistributedConfig,
+    DistributedConfig, Rollout, Strategy,
     head::{Bundle, BundleFile, Head},
 };
 use quorate_resolve::{Resolution, SourceKind, SourceRef, Sources, change, merge};
@@ -311,8 +311,11 @@ async fn add_pods(
         preview.restarts = restarts(config, live);
     }
     let rollout = match preview.effect {
-        Effect::Published => None,
-        Effect::RolledOut => config.spec.rollout.clone(),
+        Effect::Published => Rollout {
+            strategy: Strategy::Immediate,
+            ..Rollout::default()
+        },
+        Effect::RolledOut => config.spec.rollout.clone().unwrap_or_default(),
         _ => return Ok(()),
     };
     if let Some(protected) = &config.spec.workload {
@@ -321,7 +324,7 @@ async fn add_pods(
     }
     preview.restarts = restarts(config, live);
     match pods::list(cluster, config).await {
-        Ok(pods) => preview.stages = pods::stages(&rollout.unwrap_or_default(), &pods),
+        Ok(pods) => preview.stages = pods::stages(&rollout, &pods),
         Err(error) => note(&format!("pods are not shown: {error}")),
     }
     Ok(())
@@ -411,11 +414,7 @@ fn effect(
             format!("would replace {revision} by the workload's own strategy"),
         ),
         Some(_) => {
-            let strategy = spec
-                .rollout
-                .as_ref()
-                .map(|rollout| rollout.strategy)
-                .unwrap_or_default();
+            let strategy = spec.rules().strategy;
             (
                 Effect::RolledOut,
                 format!("would replace {revision} by strategy {strategy}"),

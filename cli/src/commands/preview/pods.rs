@@ -87,7 +87,7 @@ pub async fn list(cluster: &Cluster, config: &DistributedConfig) -> Result<Vec<P
 }
 
 pub fn stages(rollout: &Rollout, pods: &[Participant]) -> Vec<Stage> {
-    let rollout = rollout.with_defaults();
+    let (has_default_steps, rollout) = (rollout.has_default_steps(), rollout.with_defaults());
     let stage = |name: &str, takes_part: &dyn Fn(&Participant) -> bool| {
         let pods: Vec<_> = pods
             .iter()
@@ -119,6 +119,12 @@ pub fn stages(rollout: &Rollout, pods: &[Participant]) -> Vec<Stage> {
             ..all
         }
     });
+    let mut steps: Vec<_> = steps.collect();
+    if has_default_steps {
+        // A default step that adds no pod is skipped.
+        steps.retain(|step| !step.pods.is_empty());
+        steps.dedup_by_key(|step| step.needed);
+    }
     vote.into_iter()
         .chain(steps)
         .chain([stage("publication", &|_| true)])

@@ -30,7 +30,7 @@ pub mod verdict;
 
 use quorate_crds::{DistributedConfigSpec, head::Head};
 
-use self::facts::RolloutInputs;
+use self::facts::{Defaults, RolloutInputs};
 pub use facts::{
     Action, ApplyOutcome, BlockReason, Decision, DecisionInput, Desired, NoOpReason, RestoreReason,
     Rule, inputs_hash, provenance_hash, rollout_of, secrets_hash,
@@ -45,6 +45,7 @@ pub use verdict::good::good_revisions;
 /// result.
 pub fn interpret(inputs: &mut RolloutInputs, spec: &DistributedConfigSpec, head: Option<&Head>) {
     let rollout = rollout_of(spec);
+    inputs.defaults = Defaults::of(spec, head);
     if let Some(head) = head {
         pods::usual_exits::excuse(inputs, &rollout, head);
     }

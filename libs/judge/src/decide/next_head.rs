@@ -141,6 +141,9 @@ impl NextHead<'_> {
         if let Some(before) = before.filter(|_| inputs.workload.is_some()) {
             self.record_evidence(before, &mut head);
         }
+        if is_change && !is_undo && inputs.has_no_pod_for_steps() && !inputs.is_for_restarts() {
+            head.rollout_state.health.untried = Some(head.revision);
+        }
         records::update(&rollout_of(spec), before, &mut head, inputs);
         let published = before.filter(|_| !self.is_lost);
         releases::holds::record(spec, action, published, &mut head, (self.log, inputs));
@@ -181,11 +184,9 @@ impl NextHead<'_> {
 
     fn record_rollback(&self, before: &Head, head: &mut Head, verdict: &Verdict) {
         let (rollout, inputs) = (&rollout_of(self.spec), self.inputs);
-        if rollout.health_gate().is_some() {
-            // The rollback may have skipped revisions that are still under observation. They must
-            // not count as good, so the restored revision becomes the last good one.
-            head.last_good = head.restored;
-        }
+        // The rollback may have skipped revisions that are still under observation. They must not
+        // count as good, so the restored revision becomes the last good one.
+        head.last_good = head.restored;
         if rejected::alternative(before) == head.restored {
             return rejected::record_alternative(&mut head.rollout_state, inputs.now);
         }

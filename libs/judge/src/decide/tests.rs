@@ -71,7 +71,8 @@ fn log(revisions: &[i64]) -> Log {
 
 fn spec(pin: Option<i64>, suspend: bool) -> DistributedConfigSpec {
     let mut spec: DistributedConfigSpec =
-        serde_json::from_str(r#"{"layers":[],"files":[]}"#).unwrap();
+        serde_json::from_str(r#"{"layers":[],"files":[],"rollout":{"strategy":"Immediate"}}"#)
+            .unwrap();
     spec.pin = pin.map(|revision| Pin { revision });
     spec.suspend = suspend;
     spec
@@ -115,7 +116,10 @@ fn inputs() -> RolloutInputs {
         oldest_starting_pod: None,
         guards: BTreeMap::new(),
         changed_at: None,
-        compares_error_rates: false,
+        defaults: Defaults::default(),
+        starting_workloads: BTreeSet::new(),
+        restarted_workloads: BTreeSet::new(),
+        is_rotation: false,
         restarts: RestartOutcome::NoWorkloads,
         last_restart_age: None,
         template_changed_at: None,

@@ -18,12 +18,11 @@ pub fn is_urgent<'a>(
     };
     let rollout = rollout_of(&config.spec);
     let bake = rollout.bake_time.map_or(0, Span::seconds);
-    let is_observed = rollout.health_gate().is_some()
-        && (status.history.first()).is_some_and(|newest| {
-            times
-                .observation_after(newest.time.0, bake)
-                .covers(now.as_second())
-        });
+    let is_observed = (status.history.first()).is_some_and(|newest| {
+        times
+            .observation_after(newest.time.0, bake)
+            .covers(now.as_second())
+    });
     let mut restarts = status.restarts.iter().map(|restart| restart.state);
     status.candidate.is_some()
         || status.baking_since.is_some()

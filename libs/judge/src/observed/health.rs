@@ -138,6 +138,8 @@ pub struct PodTemplate {
     /// For a pod that is being deleted, and gets a successor only when it is gone: the end of its
     /// grace period.
     pub ends_at: Option<i64>,
+    /// When somebody asked for the pod's deletion, by the API server's clock.
+    pub deleted_at: Option<i64>,
 }
 
 /// What decides on the first files of a pod during a restart.

@@ -10,12 +10,10 @@ use crate::{
     decide::{
         ApplyOutcome, BlockReason, NoOpReason, RestoreReason,
         facts::{Kept, Progress, Stay},
+        rollout::{MAX_SUPERSEDED, superseded_before},
     },
     observed::HeadSnapshot,
 };
-
-/// How many candidates in a row must go unpublished for a rollout to count as starved.
-const STARVED_AFTER: i64 = 3;
 
 /// The content of the conditions Ready, Reconciling and Stalled.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -182,11 +180,8 @@ fn progressing(snapshot: &HeadSnapshot, progress: Option<&Progress>) -> Conditio
     } else {
         Reason::RolloutProgressing
     };
-    let unpublished = snapshot
-        .head()
-        .filter(|head| head.rollout_state.superseded == Some(proposed - 1))
-        .map_or(0, |head| proposed - head.revision - 1);
-    if unpublished >= STARVED_AFTER && !paused {
+    let unpublished = (snapshot.head()).map_or(0, |head| superseded_before(head, proposed));
+    if unpublished > MAX_SUPERSEDED && !paused {
         return reconciling(
             Reason::RolloutStarved,
             format!(

@@ -2,7 +2,7 @@
 
 use quorate_crds::{DistributedConfig, Gate, GateStatus, Strategy, head::Head};
 
-use super::gates::statuses;
+use super::{gates::statuses, health::was_judged};
 use crate::{
     decide::{
         facts::{RolloutInputs, proofs, rollout_of},
@@ -24,10 +24,10 @@ impl Grounds {
     /// There are none for the first revision, a rollback, or a change that no pod has.
     fn of(config: &DistributedConfig, head: &Head, inputs: &RolloutInputs) -> Option<Self> {
         let rollout = rollout_of(&config.spec);
-        let is_change = head.previous_hash.is_some() && head.restored.is_none();
-        if !is_change
+        let heeds_health = inputs.defaults.heeds_health(head.revision);
+        if !was_judged(&rollout, head, inputs)
             || is_pod_spec_taken_back(head, inputs)
-            || rollout.gates.is_empty()
+            || (!heeds_health && rollout.own_gates().next().is_none())
             || pods::of_head(&rollout, head, inputs).is_untried()
         {
             return None;
@@ -47,7 +47,7 @@ impl Grounds {
             grounds.judges.push(format!("a person, with `{command}`"));
             return Some(grounds);
         }
-        if rollout.health_gate().is_some() {
+        if heeds_health {
             grounds.add_health(readiness);
         }
         let shown = config.status.as_ref().map(|status| status.gates.as_slice());

@@ -10,6 +10,7 @@ use crate::{
     decide::{
         facts::{PodRow, RolloutInputs, words::name_list},
         pods::{self, Baseline, Damage, Exposure, Stage, Victims},
+        rollout::passed,
         verdict::fallback,
     },
     observed::{Part, Pod, ReplicaReport},
@@ -185,11 +186,21 @@ fn aftermath(head: &Head, pod: &Pod, inputs: &RolloutInputs) -> Option<(Reason, 
     ))
 }
 
-/// Says so if the pods have a change, and none is known to have read it.
-pub(super) fn untried(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<String> {
+/// Whether a trial has judged the health of the pods with the published revision.
+pub(super) fn was_judged(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     let is_change = head.previous_hash.is_some() && head.restored.is_none();
-    let is_gated = rollout.health_gate().is_some();
-    (is_change && is_gated && pods::of_head(rollout, head, inputs).is_untried()).then(|| {
+    is_change && passed::has_trial(rollout) && !inputs.defaults.was_immediate(head.revision)
+}
+
+/// Says so if no pod could try a change, or if the pods have it and none is known to have read it.
+pub(super) fn untried(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<String> {
+    if passed::had_no_pod(head) {
+        let text = "not tried, because no pod with a sidecar followed the config at that time";
+        return Some(text.to_owned());
+    }
+    let is_judged =
+        was_judged(rollout, head, inputs) && inputs.defaults.heeds_health(head.revision);
+    (is_judged && pods::of_head(rollout, head, inputs).is_untried()).then(|| {
         format!(
             "untried, because no pod is known to have read it; to have changes tried, {DELIVERY}"
         )

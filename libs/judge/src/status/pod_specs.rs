@@ -43,9 +43,6 @@ pub fn with_releases(
         let has_waited = rollout_of(&config.spec).strategy == Strategy::Canary;
         !has_waited && !is_announced && may_get_new_judges(head, inputs)
     };
-    let releases = head.rollout_state.health.releases.iter();
-    let blocked = releases.filter(|(_, release)| release.awaited_since.is_some());
-    let blocked = name_list(blocked.map(|(workload, _)| workload.as_str()));
     match conditions.reason {
         Reason::RolledBack if is_open() => reconciling(
             Reason::RolloutProgressing,
@@ -63,12 +60,6 @@ pub fn with_releases(
             "a pod has crashed with it while the API server was down, so the pods have their old \
              files, and try it once more when they are healthy"
                 .to_owned(),
-        ),
-        Reason::Published | Reason::PodsFailing if !blocked.is_empty() => reconciling(
-            Reason::RolloutProgressing,
-            format!(
-                "the pods of {blocked} went down with it, and have their earlier files for about two minutes, in case a new version follows"
-            ),
         ),
         Reason::Published if let Some(workload) = failing_after_abort(head) => stalled(
             Reason::PodsFailing,

@@ -14,7 +14,7 @@ use super::{
 use crate::{
     decide::{
         ApplyOutcome,
-        facts::{Progress, RolloutInputs, rollout_of},
+        facts::{Progress, RolloutInputs},
     },
     observed::{Delivery, HeadSnapshot},
 };
@@ -39,8 +39,6 @@ pub struct RunState<'a> {
     pub inputs: &'a RolloutInputs,
     /// The pods that cannot read the config, each with its remedy.
     pub pods_without_files: Vec<(String, String)>,
-    /// Whether any listed pod has fixed content.
-    pub has_fixed_pods: bool,
     /// Outputs and restarts.
     pub delivery: &'a Delivery,
 }
@@ -78,13 +76,9 @@ impl RunState<'_> {
         }
     }
 
-    /// Adds what the health and the content of the pods say, if the config is judged by them.
+    /// Adds what the health and the content of the pods say.
     fn with_pods(&self, mut all: ConditionSet, head: &Head) -> ConditionSet {
         let (inputs, restarts) = (self.inputs, &self.delivery.restarts);
-        let is_gated = rollout_of(&self.config.spec).health_gate().is_some();
-        if !is_gated && head.rollout_state.blamed.is_none() && !self.has_fixed_pods {
-            return all;
-        }
         all = with_health(all, head, inputs);
         all = with_leftovers(all, restarts, head, inputs);
         if self.config.spec.workload.is_some() {

@@ -1,4 +1,4 @@
-//! Warns of pods and Jobs that have started on other files than they were deployed with.
+//! Warns of pods and Jobs that have started on other files than were written at that time.
 
 use kube_core::ResourceExt;
 use quorate_crds::{DistributedConfig, JobRun, JobStart, head::Head};
@@ -42,8 +42,8 @@ fn of_workloads(head: &Head, namespace: &str) -> Vec<String> {
         });
         (!is_back(&starts.files, head)).then(|| {
             format!(
-                "new pods of {workload} have started on the files from before the change that was \
-                 deployed with them. If their program reads a changed setting only at its start, \
+                "new pods of {workload} have started on the files from before a change that was \
+                 pending. If their program reads a changed setting only at its start, \
                  restart them{}{}",
                 command.unwrap_or_default(),
                 moment(&starts.files, head),

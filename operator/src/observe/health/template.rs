@@ -42,6 +42,8 @@ pub(in crate::observe) fn read(metadata: &ObjectMeta, spec: &PodSpec) -> Option<
         node: spec.node_name.as_deref().map(Box::from),
         created_at: second(metadata.creation_timestamp.as_ref()).unwrap_or_default(),
         ends_at: second(metadata.deletion_timestamp.as_ref()).filter(|_| !has_replica_set),
+        deleted_at: second(metadata.deletion_timestamp.as_ref())
+            .map(|end| end - metadata.deletion_grace_period_seconds.unwrap_or_default()),
     })
 }
 

@@ -288,17 +288,6 @@ async fn a_protected_workload_repeats_what_its_configs_say() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn steps_without_a_health_gate_get_a_warning() {
-    let story =
-        Story::new(json!({"rollout": {"strategy": "Canary", "steps": [{"pods": 1}]}})).await;
-    let warnings = || story.config().status.unwrap().warnings.concat();
-    let start = "spec.rollout.steps: a Canary with its own steps has no health gate";
-    assert!(warnings().starts_with(start), "{}", warnings());
-    story.set(canary()).await;
-    assert_eq!(warnings(), "");
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_trial_that_a_person_has_skipped_has_not_passed() {
     let story = Story::new(canary()).await;
     story.size(30).await;

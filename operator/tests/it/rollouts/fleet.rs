@@ -11,7 +11,7 @@ use quorate_crds::{
 use quorate_judge::{
     decide::{
         Action, DecisionInput, Desired, NextHead, decide,
-        facts::{RestartOutcome, RolloutInputs, Times, decode_voters, encode_voters},
+        facts::{Defaults, RestartOutcome, RolloutInputs, Times, decode_voters, encode_voters},
     },
     observed::{
         GateError, GateState, Log, LogEntry, ObservedCandidate, ObservedHead, Pod, PublishedHead,
@@ -323,7 +323,10 @@ impl Fleet {
             victims: None,
             has_lost_pods: false,
             oldest_starting_pod: None,
-            compares_error_rates: false,
+            defaults: Defaults::default(),
+            starting_workloads: BTreeSet::new(),
+            restarted_workloads: BTreeSet::new(),
+            is_rotation: false,
             restarts: match self.restarted_at {
                 None => RestartOutcome::NoWorkloads,
                 Some(at) if at > self.now => RestartOutcome::Unfinished,

@@ -72,7 +72,7 @@ impl Shop {
             "metadata": {"name": name, "namespace": "shop", "generation": 1},
             "spec": {
                 "layers": [{"name": "a", "inline": values}], "files": [{"path": "f.yaml"}],
-                "selector": {"matchLabels": {"app": name}}
+                "selector": {"matchLabels": {"app": name}}, "rollout": {"strategy": "Immediate"}
             }
         });
         self.api.put(CONFIGS, config);

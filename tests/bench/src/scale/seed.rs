@@ -212,7 +212,7 @@ impl Original {
                 "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig",
                 "metadata": {"name": name, "namespace": namespace},
                 "spec": {"layers": layers(revision), "files": [{"path": "app.yaml"}],
-                    "access": {"serviceAccounts": [name]}, "rollout": {"progressDeadline": "1s"}},
+                    "access": {"serviceAccounts": [name]}, "rollout": {"strategy": "Immediate", "progressDeadline": "1s"}},
             });
             fs::write(&file, config.to_string())?;
             cluster.kubectl(&[

@@ -19,8 +19,12 @@ use crate::{
 /// How long nothing may happen for a state to count as stable.
 pub const QUIET: Duration = Duration::from_secs(12);
 
-/// Creates the config and its sources, with these further fields.
+/// Creates the config and its sources, with these further fields. Without the field `rollout`, its
+/// changes reach all pods at once.
 pub fn create(world: &mut World, mut spec: Value) {
+    if spec.get("rollout").is_none() {
+        spec["rollout"] = json!({"strategy": "Immediate"});
+    }
     edit_secret(world);
     edit_source(world);
     spec["layers"] = layers(world, "good");

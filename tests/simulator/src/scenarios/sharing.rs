@@ -48,8 +48,8 @@ pub fn run(world: &mut World) {
 fn start(world: &mut World) {
     let gates = json!([{"name": "ready", "podsReady": {}}]);
     let rollout = dice::pick(&[
-        json!({"bakeTime": "4s"}),
-        json!({"bakeTime": "4s", "gates": gates}),
+        json!({"strategy": "Immediate", "bakeTime": "4s"}),
+        json!({"strategy": "Immediate", "bakeTime": "4s", "gates": gates}),
         json!({"strategy": "Quorum"}),
         json!({"strategy": "Canary", "steps": [{"pods": 1, "bakeTime": "3s"}], "gates": gates}),
     ]);

@@ -20,7 +20,7 @@ pub fn run(world: &mut World) {
         world,
         json!({
             "selector": {"matchLabels": {"app": "web"}},
-            "rollout": {"progressDeadline": "15s"},
+            "rollout": {"strategy": "Immediate", "progressDeadline": "15s"},
             "restart": {"settleTime": "1s"},
             "outputs": has_output.then_some(output),
             "access": dice::chance(0.3).then(|| json!({"serviceAccounts": ["default"]})),

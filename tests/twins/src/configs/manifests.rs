@@ -33,18 +33,14 @@ pub fn spec(config: Config, gate: Gate) -> Result<Value> {
 fn rollout(rollout: Rollout, gate: Gate) -> Result<Value> {
     let bake = span(STEP_BAKE_TIME);
     let mut rules = match rollout {
-        Rollout::Absent => return Ok(Value::Null),
-        Rollout::DefaultSteps => json!({"strategy": "Canary", "stepBakeTime": bake}),
-        Rollout::OwnSteps { .. } => {
-            json!({"strategy": "Canary", "steps": [{"pods": 1, "bakeTime": bake}]})
-        }
+        Rollout::AtOnce => return Ok(json!({"strategy": "Immediate"})),
+        Rollout::DefaultSteps => json!({"stepBakeTime": bake}),
+        Rollout::OwnSteps => json!({"steps": [{"pods": 1, "bakeTime": bake}]}),
         Rollout::Immediate => json!({"strategy": "Immediate", "bakeTime": bake}),
         Rollout::Quorum => json!({"strategy": "Quorum", "bakeTime": bake}),
     };
     rules["progressDeadline"] = span(PROGRESS_DEADLINE).into();
-    let lists_health = rollout.has_health_gate() && rollout != Rollout::DefaultSteps;
-    let health = lists_health.then(|| json!({"name": "ready", "podsReady": {}}));
-    let gates: Vec<_> = health.into_iter().chain(manifests::gate(gate)?).collect();
+    let gates = Vec::from_iter(manifests::gate(gate)?);
     if !gates.is_empty() {
         rules["gates"] = gates.into();
     }

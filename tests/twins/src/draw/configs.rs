@@ -70,14 +70,12 @@ fn config(dice: &Dice, story: Story) -> Config {
     ]);
     let needs_canary = story == Story::BadChangeInOutage;
     let needs_judge = needs_canary || (story == Story::BadChange && reload == Reload::Watch);
-    let own_steps = |has_health_gate| Rollout::OwnSteps { has_health_gate };
     let rollout = dice.weighted(&[
         (6, Rollout::DefaultSteps),
-        (5, own_steps(true)),
-        (4, own_steps(false)),
+        (9, Rollout::OwnSteps),
         (only_if(!needs_canary, 2), Rollout::Immediate),
         (only_if(!needs_canary, 1), Rollout::Quorum),
-        (only_if(!needs_judge, 1), Rollout::Absent),
+        (only_if(!needs_judge, 1), Rollout::AtOnce),
     ]);
     Config {
         rollout,
@@ -93,7 +91,7 @@ fn workload(dice: &Dice, story: Story, rollout: Rollout) -> Workload {
         is_parallel: false,
         first_ordinal: 0,
     };
-    let can_list = rollout != Rollout::Absent;
+    let can_list = rollout != Rollout::AtOnce;
     let gate = dice.weighted(&[
         (3, Gate::Absent),
         (only_if(can_list, 3), Gate::Answered),
@@ -121,7 +119,7 @@ fn workload(dice: &Dice, story: Story, rollout: Rollout) -> Workload {
 /// Draws a flaw that this config promises to notice.
 fn flaw(dice: &Dice, scenario: &Scenario, config: Config) -> Flaw {
     let (rollout, workload) = (config.rollout, &scenario.workload);
-    let (has_hook, has_health_gate) = (config.reload != Reload::Watch, rollout.has_health_gate());
+    let (has_hook, has_trial) = (config.reload != Reload::Watch, rollout != Rollout::AtOnce);
     // Error rates are compared with those of pods that lack the change.
     let has_other_side = rollout.is_canary() && workload.replicas > 1;
     let sees_requests = match workload.releases.gate {
@@ -130,16 +128,13 @@ fn flaw(dice: &Dice, scenario: &Scenario, config: Config) -> Flaw {
         Gate::Absent | Gate::Unreachable => false,
     };
     dice.weighted(&[
-        (only_if(rollout != Rollout::Absent, 3), Flaw::Crash),
-        (only_if(has_health_gate, 2), Flaw::NeverReady),
-        (only_if(has_health_gate, 1), Flaw::LateCrash),
+        (only_if(has_trial, 3), Flaw::Crash),
+        (only_if(has_trial, 2), Flaw::NeverReady),
+        (only_if(has_trial, 1), Flaw::LateCrash),
         (only_if(sees_requests, 6), Flaw::FailsRequests),
         (only_if(has_hook, 2), Flaw::Refused),
         // Only an eviction rids a pod of a value that it has kept.
-        (
-            only_if(has_hook && has_health_gate && has_other_side, 6),
-            Flaw::RefusedButKept,
-        ),
+        (only_if(has_hook && has_other_side, 6), Flaw::RefusedButKept),
     ])
 }
 
@@ -219,8 +214,8 @@ mod tests {
         assert_eq!(scenario(FIRST_SEED - 1).config, None);
         let seeds = (FIRST_SEED..).take(150);
         let all: String = seeds.map(|seed| scenario(seed).to_string()).collect();
-        let words = "DefaultSteps;has_health_gate: true;has_health_gate: false;Immediate;Quorum;\
-            rollout: Absent;Answered;ErrorRates;DeclaredMetrics;Watch;HookWithLogin;(Crash);\
+        let words = "DefaultSteps;OwnSteps;Immediate;Quorum;\
+            rollout: AtOnce;Answered;ErrorRates;DeclaredMetrics;Watch;HookWithLogin;(Crash);\
             NeverReady;FailsRequests;(Refused);RefusedButKept;Outage;early_seconds: 37;Revocation;\
             CanaryLoss;Drain;OperatorStop";
         for word in words.split(';') {

@@ -17,14 +17,12 @@ pub const FIRST_BAD_SEED: u64 = 30_000_000_000;
 
 pub(super) fn scenario(dice: &Dice, seed: u64) -> Scenario {
     let is_bad = seed >= FIRST_BAD_SEED;
-    let own_steps = |has_health_gate| Rollout::OwnSteps { has_health_gate };
     let rollout = dice.weighted(&[
         (6, Rollout::DefaultSteps),
-        (4, own_steps(true)),
-        (only_if(!is_bad, 2), own_steps(false)),
+        (4 + only_if(!is_bad, 2), Rollout::OwnSteps),
         (3, Rollout::Immediate),
         (2, Rollout::Quorum),
-        (only_if(!is_bad, 1), Rollout::Absent),
+        (only_if(!is_bad, 1), Rollout::AtOnce),
     ]);
     let deploy = Deploy {
         keys: dice.weighted(&[
@@ -34,7 +32,7 @@ pub(super) fn scenario(dice: &Dice, seed: u64) -> Scenario {
         ]),
         flaw: dice.weighted(&[
             (only_if(!is_bad, 3), None),
-            (only_if(rollout.has_health_gate(), 1), Some(Flaw::Crash)),
+            (only_if(rollout != Rollout::AtOnce, 1), Some(Flaw::Crash)),
         ]),
         is_template_first: dice.percent(35),
         gap_seconds: dice.weighted(&[(5, 0), (2, 2), (1, 12)]),
@@ -74,7 +72,7 @@ fn workload(dice: &Dice, rollout: Rollout) -> Workload {
     };
     let gate = dice.weighted(&[
         (3, Gate::Absent),
-        (only_if(rollout != Rollout::Absent, 1), Gate::Answered),
+        (only_if(rollout != Rollout::AtOnce, 1), Gate::Answered),
     ]);
     Workload {
         kind: dice.weighted(&[

@@ -14,9 +14,6 @@ pub const FIRST_SEED: u64 = 40_000_000_000;
 
 /// A workload under a Canary, to which nothing happens yet.
 pub(super) fn quiet(dice: &Dice, seed: u64, (kind, replicas): (Kind, usize)) -> Scenario {
-    let own_steps = Rollout::OwnSteps {
-        has_health_gate: true,
-    };
     Scenario {
         seed,
         workload: Workload {
@@ -34,7 +31,7 @@ pub(super) fn quiet(dice: &Dice, seed: u64, (kind, replicas): (Kind, usize)) -> 
             reloads: true,
         },
         config: Some(Config {
-            rollout: dice.pick(&[Rollout::DefaultSteps, own_steps]),
+            rollout: dice.pick(&[Rollout::DefaultSteps, Rollout::OwnSteps]),
             reload: dice.pick(&[Reload::Watch, Reload::Hook]),
             has_selector: dice.percent(50),
         }),

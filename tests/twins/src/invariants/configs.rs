@@ -48,7 +48,7 @@ pub fn violations(scenario: &Scenario, config: Config, history: &History) -> Vec
     ];
     let broken = checks.into_iter().filter(|(is_broken, _)| *is_broken);
     let endings = history.endings.iter();
-    let endings = endings.filter_map(|ending| judge_ending(config, history, ending));
+    let endings = endings.filter_map(|ending| judge_ending(history, ending));
     (broken.map(|(_, violation)| violation).chain(endings)).collect()
 }
 
@@ -101,8 +101,8 @@ fn takes_last_pod(scenario: &Scenario, history: &History) -> bool {
     scenario.workload.replicas > 1 && moments.windows(2).any(is_taken)
 }
 
-/// Only the health gate allows evictions, and a password that comes early is no reason for one.
-fn judge_ending(config: Config, history: &History, ending: &Ending) -> Option<Violation> {
+/// An eviction needs a cause, and a password that comes early is none.
+fn judge_ending(history: &History, ending: &Ending) -> Option<Violation> {
     let mut earlier = (history.occurrences.iter()).filter(|earlier| earlier.at < ending.at);
     let has_cause = earlier.any(|earlier| match earlier.event {
         Event::BadChange(_) | Event::Outage { .. } | Event::Revocation | Event::Abort => true,
@@ -110,7 +110,7 @@ fn judge_ending(config: Config, history: &History, ending: &Ending) -> Option<Vi
         _ => false,
     });
     let pod = ending.pod.clone();
-    if !config.rollout.has_health_gate() || !has_cause {
+    if !has_cause {
         return Some(Violation::NeedlessEviction { pod });
     }
     let ended = endings::ended_pod(history, ending)?;
@@ -197,8 +197,8 @@ mod tests {
     }
 
     #[test]
-    fn an_eviction_needs_the_health_gate_and_a_cause() {
-        let is_needless = |has_health_gate, event| {
+    fn an_eviction_needs_a_cause() {
+        let is_needless = |event| {
             let mut history = taken_back(moment(1, &[(Crashed, BAD), (Ready, OLD)], ""), 9);
             history.occurrences[0].event = event;
             history.endings.push(Ending {
@@ -206,10 +206,9 @@ mod tests {
                 pod: "0".into(),
                 means: Means::Eviction,
             });
-            !judge(Rollout::OwnSteps { has_health_gate }, &history).is_empty()
+            !judge(Rollout::OwnSteps, &history).is_empty()
         };
-        assert!(!is_needless(true, Event::Revocation));
-        assert!(is_needless(false, Event::Revocation));
-        assert!(is_needless(true, Event::Rotation { early_seconds: 25 }));
+        assert!(!is_needless(Event::Revocation));
+        assert!(is_needless(Event::Rotation { early_seconds: 25 }));
     }
 }

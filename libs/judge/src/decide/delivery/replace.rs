@@ -6,10 +6,11 @@
 //! | Keeps crashing, cannot be created, or has yet to run | Even if others are down |
 //! | Has been ready, and is not now | While no outage is likely, if its content was rejected or the deadline has passed |
 //! | Runs, and has yet to become ready | After the deadline, unless it is a surplus pod |
+//! | Has started on a rejected change, and has never worked | Together with all others like it |
 //!
 //! A *member* is a pod of a StatefulSet, which may be waiting for a quorum of the others.
-//! Guarantees that a workload loses one pod at a time, and only a pod whose successor is created at
-//! once, or as soon as the broken members below it are replaced.
+//! Guarantees that a workload loses one working pod at a time, and only a pod whose successor is
+//! created at once, or as soon as the broken members below it are replaced.
 
 use std::collections::BTreeMap;
 
@@ -282,8 +283,9 @@ impl Replacement<'_> {
     }
 }
 
-/// The pods with a sidecar to evict now, because a rollback has not healed them: at most one of
-/// each workload. The first is an experiment, so an outage with another cause costs one pod.
+/// The pods with a sidecar to evict now, because a rollback has not healed them: those that have
+/// never worked, or else one of each workload. That one is an experiment, so an outage with another
+/// cause costs one pod.
 #[must_use]
 pub fn victims_to_evict(inputs: &RolloutInputs, deadline: i64) -> Vec<&Pod> {
     let Some((victims, recorded)) = Victims::of(inputs).zip(inputs.victims.as_ref()) else {
@@ -305,7 +307,24 @@ pub fn victims_to_evict(inputs: &RolloutInputs, deadline: i64) -> Vec<&Pod> {
         desired: None,
     });
     all.filter(is_going_on)
-        .filter_map(|peers| victim_to_evict(victims, &peers, deadline))
+        .flat_map(|peers| match failed_starts(victims, &peers) {
+            none if none.is_empty() => Vec::from_iter(victim_to_evict(victims, &peers, deadline)),
+            failed => failed,
+        })
+        .collect()
+}
+
+/// The pods that have never worked since they started on the rejected change. A member gets no
+/// successor while a lower one is down, so it goes only with that one.
+fn failed_starts<'a>(victims: Victims<'a>, peers: &Peers<'a>) -> Vec<&'a Pod> {
+    let has_failed = |pod: &Pod| victims.has_failed_start(pod) && !Stage::of(pod).lacks_node();
+    let gets_successor = |pod: &Pod| {
+        let mut lower = (peers.staying()).filter(|other| ordinal(other) < ordinal(pod));
+        !pod.health.is_member || lower.all(|other| other.ready || has_failed(other))
+    };
+    let staying = peers.staying();
+    staying
+        .filter(|pod| has_failed(pod) && gets_successor(pod))
         .collect()
 }
 

@@ -11,7 +11,7 @@ use quorate_crds::{
     head::Head, pod_id,
 };
 
-use super::{PodRow, PodTable, Timeline, Times, Verdict, proofs};
+use super::{Defaults, PodRow, PodTable, Timeline, Times, Verdict, proofs};
 use crate::observed::{
     GateState, ObservedWorkload, Pod, RefusedPods, ReplicaReport, Sight, Succession,
     health::Lifetime,
@@ -113,8 +113,15 @@ pub struct RolloutInputs {
     pub oldest_starting_pod: Option<String>,
     /// By their names, the protected Deployments whose sidecars read the config.
     pub guards: BTreeMap<String, Guard>,
-    /// Whether the error rates that pods declare are compared, although no gate asks for that.
-    pub compares_error_rates: bool,
+    /// The rules that follow from what the config leaves out. `interpret` sets them.
+    pub defaults: Defaults,
+    /// The workloads of the pods that are about to follow the published Secret, and have no files
+    /// yet. A pod without a workload has an empty name. The pods of Jobs are left out.
+    pub starting_workloads: BTreeSet<String>,
+    /// The names of the workloads that the config restarts for each change.
+    pub restarted_workloads: BTreeSet<String>,
+    /// Whether the desired content differs from the published one only in values of Secrets.
+    pub is_rotation: bool,
     /// The reports of the living pods, by pod uid.
     pub replicas: BTreeMap<String, ReplicaReport>,
     /// By pod uid, the published revision that the operator announced to pods without a sidecar.
@@ -254,7 +261,24 @@ impl RolloutInputs {
     /// Whether only restarts can try a revision, since no pod follows the published Secret.
     #[must_use]
     pub fn is_for_restarts(&self) -> bool {
-        !self.pods.has_followers() && self.restarts != RestartOutcome::NoWorkloads
+        let has_no_canary = !self.pods.has_followers() || self.has_no_pod_for_steps();
+        has_no_canary && self.restarts != RestartOutcome::NoWorkloads
+    }
+
+    /// Whether the default steps have no pod that could try a change, now or in a moment. Such a
+    /// pod has a sidecar and follows the published Secret, and the config does not restart it.
+    #[must_use]
+    pub fn has_no_pod_for_steps(&self) -> bool {
+        let is_spared = |workload: &str| !self.restarted_workloads.contains(workload);
+        let can_try = |pod: &Pod| {
+            let has_sidecar = pod.health.has_sidecar || self.replicas.contains_key(&pod.uid);
+            has_sidecar && is_spared(&pod.health.workload)
+        };
+        let expects_successor = self.has_lost_pods && self.restarted_workloads.is_empty();
+        self.defaults.has_default_steps
+            && !expects_successor
+            && !self.pods.enrolled().any(can_try)
+            && !self.starting_workloads.iter().any(|name| is_spared(name))
     }
 
     /// The reporting pods that can follow the published Secret.

@@ -1,6 +1,7 @@
 //! What a decision is given, and what it returns. No rule of blame stands here.
 
 mod causes;
+mod defaults;
 mod inputs;
 mod inputs_hash;
 mod pod_table;
@@ -15,6 +16,7 @@ use std::borrow::Cow;
 use quorate_crds::{DistributedConfigSpec, Rollout};
 
 pub use causes::Traits;
+pub use defaults::Defaults;
 pub use inputs::*;
 pub use inputs_hash::{inputs_hash, secrets_hash, shared_digest};
 pub use pod_table::{AccessWait, FixedContent, PodRow, PodTable, Runs};
@@ -25,10 +27,5 @@ pub use types::*;
 /// `spec.rollout`, or its default.
 #[must_use]
 pub fn rollout_of(spec: &DistributedConfigSpec) -> Cow<'_, Rollout> {
-    if spec.workload.is_some() {
-        return Cow::Owned(spec.rollout.clone().unwrap_or_default().for_workload());
-    }
-    spec.rollout
-        .as_ref()
-        .map_or_else(|| Cow::Owned(Rollout::default()), Rollout::with_defaults)
+    spec.rules()
 }

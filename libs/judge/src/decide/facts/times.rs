@@ -89,8 +89,8 @@ impl Times {
     pub const RECOVERY: i64 = 20;
     /// A pod that stays down for this long on the old content has failed with that too.
     pub const STILL_DOWN: i64 = 30;
-    /// How long failures count against a published revision without the health gate.
-    pub const UNGATED_OBSERVATION: u64 = 120;
+    /// How long failures count against a revision that is no change, such as the first.
+    pub const FIRST_OBSERVATION: u64 = 120;
     /// How long before a new pod spec its content may have been written.
     pub const RELEASE_LEAD: i64 = 120;
     /// How long after its content a deploy tool usually writes a workload.
@@ -267,7 +267,7 @@ impl Timeline<'_> {
     #[must_use]
     pub fn is_observed(&self) -> bool {
         let bake = self.rollout.bake_time.map_or(0, Span::seconds);
-        self.is_gated_change() && self.phase(Arrival::Files { bake }) == Phase::Observed
+        self.is_change() && self.phase(Arrival::Files { bake }) == Phase::Observed
     }
 
     /// The time in which failures count, of pods that get the revision in this way.
@@ -281,11 +281,7 @@ impl Timeline<'_> {
             // failures must not count against the restored content.
             _ if head.restored.is_some() => Window::Closed,
             Arrival::Pin { restart_age } => restart_age.map_or(Window::Closed, |age| {
-                let length = match self.rollout.health_gate() {
-                    Some(_) => self.times.observation(),
-                    None => Times::UNGATED_OBSERVATION.cast_signed(),
-                };
-                Window::Until(self.now.as_second() - age.cast_signed() + length)
+                Window::Until(self.now.as_second() - age.cast_signed() + self.times.observation())
             }),
             Arrival::Stamp { code } => (self.proven_at(code))
                 .map_or(Window::Open, |at| self.times.observation_after(at, 0)),
@@ -310,8 +306,8 @@ impl Timeline<'_> {
         Some(proof.at.max(self.head.decided_at))
     }
 
-    fn is_gated_change(&self) -> bool {
-        self.rollout.health_gate().is_some() && self.head.previous_hash.is_some()
+    const fn is_change(&self) -> bool {
+        self.head.previous_hash.is_some()
     }
 
     fn window_of_files(&self, bake: u64) -> Window {
@@ -322,7 +318,7 @@ impl Timeline<'_> {
             |length| Window::Until(head.decided_at.as_second().saturating_add_unsigned(length));
         if is_rollback || has_aftermath {
             Window::Closed
-        } else if self.is_gated_change() {
+        } else if self.is_change() {
             let bake = rollout.bake_time.map_or(0, |_| bake);
             self.times.observation_after(head.decided_at, bake)
         } else if head.rollout_state.highest > head.revision {
@@ -333,7 +329,7 @@ impl Timeline<'_> {
             after_publication(bake)
         } else {
             let deadline = rollout.progress_deadline().seconds();
-            after_publication(Times::UNGATED_OBSERVATION.min(deadline).max(bake))
+            after_publication(Times::FIRST_OBSERVATION.min(deadline).max(bake))
         }
     }
 }

@@ -191,10 +191,12 @@ pub struct Progress {
     pub gates_due: Vec<String>,
     /// Whether the rollout is at a pause step.
     pub awaits_resume: bool,
-    /// Whether the first step has yet to choose its pods, because a release may be beginning.
-    pub awaits_release: bool,
+    /// Whether the step chooses no pod yet, because a pod may be about to start on the candidate.
+    pub awaits_start: bool,
     /// Whether the step waits, without a deadline, for pods that the change has not broken.
     pub is_held: bool,
+    /// Whether the step waits for a canary pod whose reload hook fails.
+    pub has_failing_hook: bool,
     /// What the rollout waits for, for people.
     pub message: String,
     /// The seconds until time alone may change the outcome.

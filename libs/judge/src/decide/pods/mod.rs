@@ -21,10 +21,10 @@ pub mod unseen;
 pub mod usual_exits;
 mod victims;
 
-use quorate_crds::{ActiveRollout, IntOrPercent, Rollout, Span, Strategy, head::Head};
+use quorate_crds::{ActiveRollout, Rollout, Span, Strategy, head::Head};
 use quorate_protection::bake;
 
-use super::facts::{Arrival, RolloutInputs, Runs, Times, Window, proofs};
+use super::facts::{Arrival, Defaults, RolloutInputs, Runs, Times, Window, proofs};
 use crate::observed::{Part, Pod};
 
 pub use exposure::{Baseline, Exposure};
@@ -152,13 +152,11 @@ fn has_surplus(head: &Head, inputs: &RolloutInputs) -> bool {
     }
 }
 
-/// A bake time in seconds, which a `podsReady` gate extends to what the pods' probes need.
+/// A bake time in seconds, extended to what the probes of these pods need.
 #[must_use]
-pub fn bake_time(rollout: &Rollout, asked: Option<Span>, pods: &[Exposure<'_>]) -> u64 {
-    let gated = pods.iter().filter(|_| rollout.health_gate().is_some());
-    gated
-        .map(|pod| pod.notice())
-        .fold(asked.map_or(0, Span::seconds), u64::max)
+pub fn bake_time(asked: Option<Span>, pods: &[Exposure<'_>]) -> u64 {
+    let notices = pods.iter().map(|pod| pod.notice());
+    notices.fold(asked.map_or(0, Span::seconds), u64::max)
 }
 
 /// The bake time of the published revision. A deploy tool waits for the bake time of a protected
@@ -166,13 +164,19 @@ pub fn bake_time(rollout: &Rollout, asked: Option<Span>, pods: &[Exposure<'_>]) 
 /// time is extended, and only for a readiness probe.
 #[must_use]
 pub fn bake_time_of_head(
-    rollout: &Rollout,
+    head: &Head,
     asked: Option<Span>,
     pods: &[Exposure<'_>],
     inputs: &RolloutInputs,
 ) -> u64 {
+    if !inputs.defaults.heeds_health(head.revision) {
+        return bake_time(asked, &[]);
+    }
+    if inputs.defaults.has_no_rules {
+        return bake_time(asked, pods).min(Defaults::LONGEST_BAKE);
+    }
     if inputs.workload.is_none() {
-        return bake_time(rollout, asked, pods);
+        return bake_time(asked, pods);
     }
     let notices = (pods.iter()).map(|exposure| exposure.pod.health.probes.readiness_notice);
     bake::seconds(asked, inputs.protected.has_own_bake_time, notices)
@@ -208,7 +212,7 @@ pub fn of_candidate<'a>(
         bake: i64::try_from(bake).unwrap_or(i64::MAX),
         forgiven_until: None,
         allowed,
-        allowed_each: allowed_each(rollout),
+        allowed_each: rollout.max_rejected(),
         old_side: OldSide::of(&groups, (rollout, head), inputs),
         is_protected: false,
         starts: Starts {
@@ -218,11 +222,6 @@ pub fn of_candidate<'a>(
         },
     };
     trial.judge()
-}
-
-fn allowed_each(rollout: &Rollout) -> IntOrPercent {
-    let gate = rollout.health_gate();
-    gate.map_or(IntOrPercent::Percent(100), |_| rollout.max_rejected())
 }
 
 /// Judges the published revision.
@@ -240,7 +239,7 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
     });
     exposed.extend(evicted(head.revision, inputs));
     let timeline = inputs.timeline(rollout, head);
-    let bake = bake_time_of_head(rollout, rollout.bake_time, &exposed, inputs);
+    let bake = bake_time_of_head(head, rollout.bake_time, &exposed, inputs);
     // The steps of a Canary have judged the incidents before the publication, so those incidents do
     // not count again.
     let is_canary = rollout.strategy == Strategy::Canary;
@@ -257,7 +256,7 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
         judged_until: is_canary.then(|| head.decided_at.as_second() - Times::REPORT_LAG),
         window: timeline.window(Arrival::Files { bake }),
         forgiven_until: timeline.forgiven_until(inputs.code()),
-        allowed_each: allowed_each(rollout),
+        allowed_each: rollout.max_rejected(),
         old_side: OldSide::of(&groups, (rollout, head), inputs),
         is_protected: inputs.workload.is_some(),
         bake: i64::try_from(bake).unwrap_or(i64::MAX),
@@ -271,9 +270,7 @@ pub fn is_in_doubt(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bo
     let finding = of_head(rollout, head, inputs);
     // A failure that has not rolled the revision back in the observation period was a stray
     // failure. After that period, only a grave failure keeps the revision in doubt.
-    let has_passed = rollout.health_gate().is_some()
-        && !inputs.pods.has_fixed()
-        && !finding.window().covers(inputs.now.as_second());
+    let has_passed = !inputs.pods.has_fixed() && !finding.window().covers(inputs.now.as_second());
     finding.is_suspect() && (!has_passed || finding.is_grave())
 }
 

@@ -1,6 +1,9 @@
 //! What the reports of pods say about the published revision: too many rejections roll it back.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use quorate_crds::{Refuser, ReplicaState, RollbackCause, Rollout, Strategy, head::Head};
 
@@ -28,7 +31,7 @@ pub fn verdict(
 
 /// Whether all rejections came before the deadline, although the operator sees them only after it.
 /// An absent operator must not leave the pods on rejected content, so these rejections count for
-/// another hour, but only with the health gate.
+/// another hour.
 fn was_missed(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
     let deadline = rollout.progress_deadline().seconds();
     let end = head
@@ -36,19 +39,18 @@ fn was_missed(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
         .as_second()
         .saturating_add_unsigned(deadline);
     let is_in_time = |of: &&ReplicaReport| of.reload.since.is_some_and(|at| at.as_second() < end);
-    rollout.health_gate().is_some()
+    !inputs.defaults.is_inherited(head.revision)
         && inputs.now.as_second() - end < inputs.times.memory()
         && rejections(head, inputs).1.iter().all(is_in_time)
 }
 
-/// Whether more pods of one workload reject a revision than `maxRejected` allows. This rule applies
-/// only with the health gate.
+/// Whether more pods of one workload reject a revision than `maxRejected` allows.
 fn has_lost_a_workload(
     rollout: &Rollout,
     rejections: &[&ReplicaReport],
     inputs: &RolloutInputs,
 ) -> bool {
-    if rejections.is_empty() || rollout.health_gate().is_none() {
+    if rejections.is_empty() {
         return false;
     }
     let rejecting: BTreeSet<_> = rejections.iter().map(|report| &report.pod_uid).collect();
@@ -66,6 +68,7 @@ fn has_lost_a_workload(
 /// The verdict if more pods reject the published revision than `maxRejected` allows.
 #[must_use]
 pub fn excess(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<Verdict> {
+    let rollout = &*rules_of(rollout, head, inputs);
     let (total, mut rejections) = rejections(head, inputs);
     rejections.retain(|report| counts(rollout, head, report));
     let allowed = rollout.max_rejected().at_most(total);
@@ -77,7 +80,8 @@ pub fn excess(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<
                 reasons()
             )
         };
-        has_lost_a_workload(rollout, &rejections, inputs).then(text)
+        let is_inherited = inputs.defaults.is_inherited(head.revision);
+        (!is_inherited && has_lost_a_workload(rollout, &rejections, inputs)).then(text)
     };
     (rejections.len() > allowed)
         .then(|| {
@@ -94,6 +98,15 @@ pub fn excess(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<
         })
 }
 
+/// The rules under which the revision was published.
+fn rules_of<'a>(rollout: &'a Rollout, head: &Head, inputs: &RolloutInputs) -> Cow<'a, Rollout> {
+    let mut rules = Cow::Borrowed(rollout);
+    if inputs.defaults.was_immediate(head.revision) {
+        rules.to_mut().strategy = Strategy::Immediate;
+    }
+    rules
+}
+
 /// How many rejections of the published revision count towards `maxRejected`.
 #[must_use]
 pub fn counted(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> usize {
@@ -105,12 +118,14 @@ pub fn counted(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> usize 
 
 /// Whether a rejection counts against the published revision. A vote or a Canary has already
 /// decided on the pre-publish checks, so under those strategies a failed check counts only in a
-/// Canary's bake time. A refused reload always counts, because an application can refuse only when
-/// it gets the files.
+/// Canary's bake time, or if the Canary had no pod. A refused reload always counts, because an
+/// application can refuse only when it gets the files.
 fn counts(rollout: &Rollout, head: &Head, rejection: &ReplicaReport) -> bool {
+    let state = &head.rollout_state;
+    let had_no_steps = state.health.untried == Some(head.revision) || head.previous_hash.is_none();
     match rollout.strategy {
         Strategy::Immediate => true,
-        Strategy::Canary if head.rollout_state.baking_since.is_some() => true,
+        Strategy::Canary if state.baking_since.is_some() || had_no_steps => true,
         Strategy::Canary | Strategy::Quorum => {
             rejection.reload.refused_by == Some(Refuser::ReloadHook)
         }

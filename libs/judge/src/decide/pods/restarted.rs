@@ -20,7 +20,8 @@ fn has_restarted(one: Exposure<'_>) -> bool {
 #[must_use]
 pub fn unasked<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) -> Vec<&'a Pod> {
     let is_change = head.previous_hash.is_some() && head.restored.is_none();
-    if !is_change || rollout.health_gate().is_none() || head.rollout_state.baking_since.is_some() {
+    let heeds_health = inputs.defaults.heeds_health(head.revision);
+    if !is_change || !heeds_health || head.rollout_state.baking_since.is_some() {
         return Vec::new();
     }
     let is_observed = inputs.timeline(rollout, head).is_observed();

@@ -73,7 +73,7 @@ impl Sides {
         let longest = wait
             .filter(|wait| wait.limit > 0)
             .map_or(i64::MAX, Wait::longest_trial);
-        let needed = super::bake_time_of_head(rollout, rollout.bake_time, new, inputs)
+        let needed = super::bake_time_of_head(head, rollout.bake_time, new, inputs)
             .cast_signed()
             .min(longest);
         let tried = times_at_work(new.clone(), head, inputs)

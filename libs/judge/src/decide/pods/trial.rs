@@ -285,57 +285,10 @@ impl<'a> Finding<'a> {
         })
     }
 
-    /// Why a canary step without the health gate fails: more pods than allowed were healthy, and
-    /// now crash again and again. One crash is not enough, because some applications reload by a
-    /// restart.
+    /// The same evidence, with no failure allowed.
     #[must_use]
-    pub fn crash_loop(&self) -> Option<Verdict> {
-        let loops = |witness: &&Witness<'_>| {
-            let has_failed = matches!(witness.evidence, Evidence::Failed(_) | Evidence::Shared);
-            // A list of pods shows only the last crash, so the count may be too low. A run that
-            // began on the new files followed an earlier end, so its crash shows a loop.
-            let has_failed_anew =
-                !witness.exposure.is_judged_by_start() && witness.exposure.failed_starts() > 0;
-            has_failed && (witness.crashes > 1 || has_failed_anew)
-        };
-        let looping: Vec<_> = self.witnesses.iter().filter(loops).collect();
-        let (failed, total, allowed) = (looping.len(), self.witnesses.len(), self.allowed);
-        if failed <= allowed {
-            return None;
-        }
-        let how = name_list(looping.iter().filter_map(|witness| witness.failure()));
-        if how.is_empty() {
-            return self.shared_failure();
-        }
-        Some(Verdict {
-            cause: RollbackCause::Crashed,
-            reason: format!(
-                "{failed} of {total} pods keep crashing with it (allowed: {allowed}): {how}"
-            ),
-        })
-    }
-
-    /// What a step without the health gate waits for: more pods than allowed have crashed, and may
-    /// crash again.
-    #[must_use]
-    pub fn recent_crashes(&self) -> Option<String> {
-        let may_loop = |witness: &&Witness<'_>| {
-            let Witness {
-                exposure, evidence, ..
-            } = witness;
-            let since = exposure.pod.health.unproven_since.unwrap_or(exposure.since);
-            let has_crashed = Exposure { since, ..*exposure }
-                .incidents()
-                .any(Incident::is_crash);
-            let is_heard = !matches!(evidence, Evidence::Sound | Evidence::Excused);
-            is_heard && has_crashed && !exposure.is_steady(0)
-        };
-        let crashed = self.witnesses.iter().filter(may_loop);
-        let names: Vec<_> = crashed
-            .map(|witness| witness.exposure.pod.name.as_str())
-            .collect();
-        (names.len() > self.allowed)
-            .then(|| format!("crashed lately: {}", name_list(names.into_iter())))
+    pub fn without_tolerance(self) -> Self {
+        Self { allowed: 0, ..self }
     }
 
     /// Whether the pods that have failed were down before they got the revision, and have not

@@ -80,6 +80,21 @@ impl<'a> Victims<'a> {
         Some((damage, since.max(self.at)))
     }
 
+    /// Whether a pod has started on the content, has never worked, and has had its time with the
+    /// old files. It serves nobody, so replacing it costs nothing.
+    #[must_use]
+    pub fn has_failed_start(self, pod: &Pod) -> bool {
+        let has_never_worked = !pod.ready && !Exposure { pod, since: 0 }.has_worked();
+        let is_due = self.inputs.now.as_second() >= self.at + Times::RECOVERY;
+        pod.health.has_rejected_start && has_never_worked && is_due && self.has(pod)
+    }
+
+    /// The pods that had the content, and must be replaced.
+    pub fn beyond_recovery(self) -> impl Iterator<Item = &'a Pod> {
+        self.staying()
+            .filter(move |pod| self.lasting(pod).is_some())
+    }
+
     /// How a pod that had the content is still broken, although it has had time to recover.
     #[must_use]
     pub fn lasting(self, pod: &Pod) -> Option<Damage> {
@@ -92,6 +107,9 @@ impl<'a> Victims<'a> {
         let is_starting = !health.is_backing_off
             && (health.lasting()).is_some_and(|down| health.start.running_since >= Some(down.from));
         let usual = health.start.ready.map_or(0, |first| first.took);
+        if self.has_failed_start(pod) {
+            return Some(damage);
+        }
         let due = if is_starting {
             let start = health.probes.startup.max(usual.saturating_mul(3));
             since.max(health.start.running_seen_at) + start

@@ -133,16 +133,25 @@ impl<'a> Change<'a> {
     /// The Unix second from which a pod would have started on it without Quorate.
     ///
     /// That is the last write of a source. But a change may also come from another config, and the
-    /// last write is then an unrelated one. So an old write counts only if the change has waited
-    /// for a person, or if the operator `has_missed` the deploy that followed the write.
+    /// last write is then an unrelated one. So a write counts only if it follows the publication
+    /// before. An old write counts only if the change has waited for a person or for the operator,
+    /// or if the operator `has_missed` the deploy that followed the write.
     pub fn written_at(&self, has_missed: bool) -> i64 {
-        let proposed_at = self.proposed_at().as_second();
-        let Some(written_at) = self.context.inputs.changed_at.map(Timestamp::as_second) else {
+        let (inputs, proposed_at) = (self.context.inputs, self.proposed_at().as_second());
+        let published_before = match self.standing {
+            Standing::Published => {
+                let mut earlier = self.context.log.range(..self.head.revision);
+                earlier.next_back().map(|(_, entry)| entry.time)
+            }
+            Standing::Pending | Standing::Rejected(_) => Some(self.head.decided_at),
+        };
+        let Some(written) = inputs.changed_at.filter(|at| Some(*at) > published_before) else {
             return proposed_at;
         };
         let has_waited = self.is_pending() && self.revision().is_none() && self.is_withheld();
-        if has_missed || has_waited || proposed_at - written_at < Times::RELEASE_LEAD {
-            written_at.min(proposed_at)
+        let is_recent = proposed_at - inputs.shift(written).as_second() < Times::RELEASE_LEAD;
+        if has_missed || has_waited || is_recent {
+            written.as_second().min(proposed_at)
         } else {
             proposed_at
         }

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use quorate_crds::{
-    DistributedConfigSpec, OnChange, RejectedParts, Release, ReleaseContent, ReleaseStage,
-    Releases, ReplicaState, ReturnReason, RolledBack, RolloutState, Strategy,
+    DistributedConfigSpec, RejectedParts, Release, ReleaseContent, ReleaseStage, Releases,
+    ReplicaState, ReturnReason, RolledBack, RolloutState, Strategy,
 };
 
 use super::{Step, change::Standing};
@@ -18,6 +18,7 @@ use crate::{
         facts::{Desired, RolloutInputs, Times, rollout_of},
         pods::Exposure,
         rejected_changes::{Occasion, RejectedChanges, of_revision},
+        rollout,
     },
     observed::{ObservedCandidate, ReplicaReport},
 };
@@ -171,16 +172,21 @@ impl<'a> Step<'a> {
             (release.content.as_mut()).filter(|content| content.stage != ReleaseStage::Over)
         else {
             let written_at = own.and_then(|active| self.written_at(active.proposal.revision));
-            let came_with_it =
-                Self::came_with(release, written_at.unwrap_or(self.context.inputs.now));
+            let inputs = self.context.inputs;
+            let admits_every_start = inputs.defaults.has_default_steps && !inputs.control.paused;
+            let came_with_it = (admits_every_start && release.since.is_some())
+                || Self::came_with(release, written_at.unwrap_or(inputs.now));
             if !desired.is_rotation && (came_with_it || self.cannot_start(release)) {
                 release.content = Some(trial(hash, after));
             }
             return;
         };
         let is_on_trial = content.stage == ReleaseStage::Trying;
-        let finishes_first = rollout_of(self.context.spec).on_change == Some(OnChange::Finish)
-            && active.is_some_and(|active| active.proposal.hash == content.hash);
+        let rules = rollout_of(self.context.spec);
+        let finishes_first = active.is_some_and(|active| {
+            active.proposal.hash == content.hash
+                && rollout::finishes_first((&rules, head), active, self.context.inputs)
+        });
         if is_on_trial && (content.hash == *hash || finishes_first) {
             return;
         }

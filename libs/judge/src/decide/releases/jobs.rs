@@ -1,9 +1,10 @@
 //! Decides which Jobs start on a change that is not published yet.
 //!
-//! A migration must read the values of its own release. But a pod does not show whether a deploy or
-//! a `CronJob` has made its Job, and workers come in crowds. So a Job gets the change only if it
-//! has an image that is new to the config, or is the first Job since the change. It then keeps the
-//! change, as it would without Quorate, even if other pods reject it.
+//! A migration must read the values of its own release. Under the default steps, the sidecar of
+//! every Job therefore starts on the change, and needs no record for that. Under other rules, a Job
+//! gets the change only if it has an image that is new to the config, or is the first Job since the
+//! change, because workers come in crowds. A recorded Job keeps the change, as it would without
+//! Quorate, even if other pods reject it.
 
 use quorate_crds::{HealthState, JobRun, JobStart, Strategy, head::Head};
 
@@ -32,14 +33,16 @@ impl<'a> Jobs<'a> {
     /// Brings the records of Jobs up to date.
     pub fn update(self, health: &mut HealthState) {
         for (uid, job) in &mut health.jobs {
-            self.follow_change(job);
+            self.follow_change(job, uid);
             self.note_run(job, uid);
         }
         for pod in self.context.inputs.pods.jobs() {
             if !health.jobs.contains_key(&pod.job)
                 && let Some(mut job) = self.new_record(pod, health)
             {
-                self.follow_change(&mut job);
+                self.follow_change(&mut job, &pod.job);
+                // A deploy tool deletes a hook that has failed, and creates it again.
+                (health.jobs).retain(|uid, old| old.name != job.name || self.is_at_work(uid));
                 self.note_run(&mut job, &pod.job);
                 health.jobs.insert(pod.job.clone(), job);
             }
@@ -53,6 +56,12 @@ impl<'a> Jobs<'a> {
     fn pods_of(self, uid: &str) -> impl Iterator<Item = &'a JobPod> {
         let all = self.context.inputs.pods.jobs();
         all.filter(move |pod| pod.job == uid)
+    }
+
+    /// Whether a Job has a pod that has yet to end.
+    fn is_at_work(self, uid: &str) -> bool {
+        let has_ended = |pod: &JobPod| matches!(pod.state, JobState::Failed | JobState::Succeeded);
+        self.pods_of(uid).any(|pod| !has_ended(pod))
     }
 
     fn strategy(self) -> Strategy {
@@ -70,16 +79,29 @@ impl<'a> Jobs<'a> {
         let is_starting = pod.state == JobState::Starting && can_wait;
         let may_need_change = is_starting || (pod.state == JobState::Retrying && can_wait);
 
-        let is_next = of_change().next().is_none() || self.strategy() == Strategy::Quorum;
-        let is_entitled = self.has_new_image(pod, health) || (is_next && change.is_pending());
+        // A Job that has failed for good, or is gone, has not done the work of the change.
+        let mut done = jobs.iter().filter(|(uid, job)| {
+            job.change == change.hash && (job.has_succeeded || self.is_at_work(uid))
+        });
+        let admits_all = (health.turnover.as_ref()).is_some_and(|turnover| turnover.is_open());
+        let is_next = if admits_all {
+            !done.any(|(_, job)| job.spec == pod.spec)
+        } else {
+            done.next().is_none() || self.strategy() == Strategy::Quorum
+        };
+        let is_new = !admits_all && self.has_new_image(pod, health);
+        let is_entitled = is_new || (is_next && change.is_pending());
         let has_room = jobs.values().filter(|job| job.gets_change).count() < MAX_WITH_CHANGE;
         let can_read_it = change.is_pending() || change.candidate.is_some();
         let gets_change =
             may_need_change && is_entitled && has_room && can_read_it && !change.is_withheld();
 
-        let is_told_already = of_change().any(|job| job.spec == pod.spec);
+        let is_told_already = of_change().any(|job| {
+            job.spec == pod.spec && matches!(job.run, JobRun::OnOlderFiles | JobRun::Repeated)
+        });
+        let awaits_record = is_starting && !admits_all;
         let is_worth_a_record =
-            gets_change || is_starting || (self.has_missed(pod) && !is_told_already);
+            gets_change || awaits_record || (self.has_missed(pod) && !is_told_already);
         (is_worth_a_record && jobs.len() < MAX_JOBS).then(|| JobStart {
             name: pod.job_name.clone(),
             spec: pod.spec.clone(),
@@ -130,13 +152,13 @@ impl<'a> Jobs<'a> {
 
     /// Keeps a Job that has yet to succeed on what the sources have, since a correction may be what
     /// it needs.
-    fn follow_change(self, job: &mut JobStart) {
+    fn follow_change(self, job: &mut JobStart, uid: &str) {
         let change = self.change;
         if !job.gets_change || job.has_succeeded || change.hash.is_empty() {
             return;
         }
         if job.change != change.hash {
-            if !change.is_pending() || change.is_withheld() {
+            if !change.is_pending() || change.is_withheld() || !self.is_at_work(uid) {
                 job.gets_change = false;
                 return;
             }

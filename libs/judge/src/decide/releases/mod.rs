@@ -11,16 +11,14 @@
 //! 4. If the content is rolled back, `way_back` tries the old files on one new pod before the
 //!    others lose theirs.
 //!
-//! `unknown_specs` covers the pods that tell no pod spec, `blocked_members` a StatefulSet that
-//! cannot create its first new pod, `aborts` a predecessor that becomes the newest again, and
-//! `guards` a release that its protected Deployment halts.
+//! `unknown_specs` covers the pods that tell no pod spec, `aborts` a predecessor that becomes the
+//! newest again, and `guards` a release that its protected Deployment halts.
 //!
-//! Other pods are deployed with a change too, and start on it: see `restarts`, `jobs` and
-//! `newcomers`. `older_starts` records the pods that have missed their change. A protected workload
-//! needs none of this, since each of its pods has its own copies.
+//! Other pods start on a change too: see `restarts`, `turnover`, `jobs` and `newcomers`.
+//! `older_starts` records the pods that have missed their change. A protected workload needs none
+//! of this, since each of its pods has its own copies.
 
 mod aborts;
-mod blocked_members;
 mod change;
 mod content;
 mod guards;
@@ -31,6 +29,7 @@ mod older_starts;
 mod order;
 mod restarts;
 pub mod roles;
+mod turnover;
 mod unknown_specs;
 mod way_back;
 
@@ -58,6 +57,7 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     let outdated = unknown_specs::outdated_rollback(context, head);
     let has_nothing_to_record = head.rollout_state.health.releases.is_empty()
         && head.rollout_state.health.jobs.is_empty()
+        && head.rollout_state.health.turnover.is_none()
         && inputs.pods.templates().next().is_none()
         && inputs.pods.jobs().next().is_none()
         && outdated.is_none();
@@ -83,18 +83,23 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
             step.follow_pin(release);
         } else if !step.follow_abort(release, change, &state) {
             step.follow_content(release, &replaced, &mut state);
-            if !step.await_release(release, &mut state) {
-                step.find_way_back(release, &mut state);
-                step.review_holds(release, &state);
-            }
+            step.find_way_back(release, &mut state);
+            step.review_holds(release, &state);
         }
         step.note_deploy(release, change);
         step.follow_restart(release, change);
-        step.follow_newcomer(release, change);
-        if let Some(deploy) = &mut release.deploy {
-            step.note_older_starts(deploy, change);
-        }
     }
+    let turnover = turnover::follow(context, (head, change), &releases);
+    for (workload, release) in &mut releases {
+        let step = Step {
+            context,
+            head,
+            workload,
+        };
+        step.follow_newcomer(release, change, turnover.as_deref());
+        step.note_older_starts(release, change, turnover.as_deref());
+    }
+    state.health.turnover = turnover;
     state.health.releases = releases;
     let jobs = Jobs {
         context,
@@ -160,7 +165,7 @@ impl<'a> Step<'a> {
     /// A person has chosen the content of all pods.
     fn follow_pin(self, release: &mut Release) {
         if self.head.is_pinned(self.context.spec) || release.content.is_some() {
-            (release.content, release.awaited_since) = (None, None);
+            release.content = None;
             release.current.follow_published();
             (release.predecessors.iter_mut())
                 .for_each(quorate_crds::PodSpecFiles::follow_published);
@@ -191,7 +196,7 @@ pub fn last_news(head: &Head) -> Option<Timestamp> {
     let state = &head.rollout_state;
     let unsettled = state.health.releases.values().filter(|release| {
         let stage = release.stage();
-        release.since.or(release.awaited_since).is_some()
+        release.since.is_some()
             || matches!(stage, Some(ReleaseStage::Probing | ReleaseStage::Stranded))
     });
     let rolled_back_at = state.rolled_back.as_ref().map(|rollback| rollback.at);

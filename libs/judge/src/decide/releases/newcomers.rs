@@ -5,7 +5,7 @@
 //! to start. Such a *newcomer* may be down for any other reason, so it judges nothing until it
 //! works, and a workload has one at a time.
 
-use quorate_crds::{Release, pod_id};
+use quorate_crds::{Release, Turnover, pod_id};
 
 use super::{Step, change::Change, content::fails_to_start};
 use crate::{
@@ -15,7 +15,12 @@ use crate::{
 
 impl Step<'_> {
     /// Chooses the newcomer of a workload, or ends its part.
-    pub(super) fn follow_newcomer(self, release: &mut Release, change: &Change<'_>) {
+    pub(super) fn follow_newcomer(
+        self,
+        release: &mut Release,
+        change: &Change<'_>,
+        turnover: Option<&Turnover>,
+    ) {
         let (inputs, present) = (self.context.inputs, release.newcomer.take());
         let Some(active) = (self.head.rollout_state.rollout.as_ref())
             .filter(|_| change.step.is_some() && !change.is_withheld())
@@ -23,6 +28,8 @@ impl Step<'_> {
             return;
         };
         let pods = self.new_pods(release);
+        let replaces_a_pod =
+            |uid: &str| turnover.is_some_and(|of| of.replacements.contains(&pod_id(uid)));
         let is_down = |id: &String| {
             let mut working = pods.iter().filter(|(exposure, _)| exposure.works());
             inputs.pods.templates().any(|pod| pod_id(&pod.pod) == *id)
@@ -55,6 +62,7 @@ impl Step<'_> {
                     && pod.created_at >= change.written_at(false) - Times::RELEASE_LAG
                     && release.current.has(&pod.hash)
                     && !inputs.replicas.contains_key(&pod.pod)
+                    && !replaces_a_pod(&pod.pod)
             });
             member.filter(|_| is_ordinary).map(|pod| pod_id(&pod.pod))
         };

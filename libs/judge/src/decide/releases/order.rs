@@ -99,7 +99,7 @@ fn begin(release: &mut Release, spec: PodSpecFiles, at: Timestamp) {
     release.predecessors.insert(0, replaced);
     release.predecessors.truncate(MAX_PREDECESSORS);
     release.since.get_or_insert(at);
-    (release.content, release.awaited_since) = (None, None);
+    release.content = None;
 }
 
 struct Workload<'a> {

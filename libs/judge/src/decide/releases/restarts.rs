@@ -3,7 +3,8 @@
 //! A *restart* is a new template with an unchanged pod spec, as after `kubectl rollout restart` or
 //! a chart's checksum. Its pods can use the published files too, so the change keeps its canary:
 //! one pod starts on it, and all do once the first step has passed. Until then, the further pods of
-//! a Deployment wait for their files, as long as that costs no capacity.
+//! a Deployment wait for their files, as long as that costs no capacity. Under the default steps, a
+//! pod that cannot wait starts on the change.
 
 use std::collections::BTreeMap;
 
@@ -113,8 +114,8 @@ impl<'a> Step<'a> {
             return;
         }
         let going_on = earlier.filter(|trial| !trial.has_ended);
-        let is_in_window =
-            change.proposed_at().as_second() >= deploy.since.as_second() - Times::RELEASE_LEAD;
+        let is_in_window = self.context.inputs.defaults.has_default_steps
+            || change.proposed_at().as_second() >= deploy.since.as_second() - Times::RELEASE_LEAD;
         let came_with_it = going_on.iter().any(|trial| trial.hash == change.hash)
             || (is_in_window && self.is_rolling_out(deploy));
         let has_trial = rollout_of(self.context.spec).strategy != Strategy::Immediate;
@@ -207,7 +208,7 @@ impl<'a> Step<'a> {
             && self.can_afford_wait(trial, template);
         if awaits_first_pod || goes_on {
             FurtherPods::Wait
-        } else if pod.start.is_told {
+        } else if pod.start.is_told && !self.context.inputs.defaults.has_default_steps {
             FurtherPods::StartOnPublished
         } else {
             FurtherPods::StartOnChange

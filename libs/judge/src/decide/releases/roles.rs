@@ -1,7 +1,8 @@
 //! Says which part a release or a restart gives a pod with a sidecar.
 
 use quorate_crds::{
-    Deploy, FurtherPods, Release, ReleaseStage, RestartTrial, Rollout, StartUp, head::Head, pod_id,
+    Deploy, FurtherPods, Release, ReleaseStage, RestartTrial, Rollout, StartUp, Turnover,
+    head::Head, pod_id,
 };
 
 use crate::{
@@ -26,13 +27,30 @@ pub fn describe(inputs: &mut RolloutInputs, rollout: &Rollout, head: &Head) {
         match pod.part {
             Part::New => pod.health.usual = Some(usual),
             Part::Waiting => row.access = None,
-            _ => {}
+            _ => {
+                pod.health.usual = pod
+                    .health
+                    .usual
+                    .or_else(|| usual_before_turnover(pod, head))
+            }
         }
         if matches!(row.runs, Runs::Files) {
             pod.health.has_rejected_start = has_rejected_start(pod, head);
         }
     }
     excuse_pods_that_restart(inputs, rollout, head);
+}
+
+/// The record of the turnover in which a pod has started on a change.
+fn turnover_of<'a>(pod: &Pod, head: &'a Head) -> Option<&'a Turnover> {
+    let turnover = head.rollout_state.health.turnover.as_deref()?;
+    (turnover.replacements.contains(&pod_id(&pod.uid))).then_some(turnover)
+}
+
+/// How the pods have started that this pod replaces. They may all be gone.
+fn usual_before_turnover(pod: &Pod, head: &Head) -> Option<StartUp> {
+    let turnover = turnover_of(pod, head)?;
+    turnover.usual.get(&*pod.health.workload).copied()
 }
 
 fn release_of<'a>(template: &PodTemplate, head: &'a Head) -> Option<&'a Release> {
@@ -51,9 +69,6 @@ fn restart_of<'a>(template: &PodTemplate, head: &'a Head) -> Option<&'a RestartT
 pub fn in_release(pod: &Pod, report: Option<&ReplicaReport>, head: &Head) -> Option<Part> {
     let (template, state) = (pod.health.template.as_ref()?, &head.rollout_state);
     let (release, id) = (release_of(template, head)?, pod_id(&pod.uid));
-    if release.awaited_since.is_some() && state.rollout.is_none() {
-        return Some(Part::Replaced);
-    }
     if release.newcomer.as_ref() == Some(&id) {
         return Some(Part::Aside);
     }
@@ -95,16 +110,15 @@ fn tries_with_restart(pod: &Pod, report: Option<&ReplicaReport>, head: &Head) ->
         || (trial.admits(&id) && (has_started_on_it || pod.health.start.ready.is_none()))
 }
 
-/// Whether a pod of a restart has started on a change that was then found to be bad, and still
-/// runs. Its program may have read the change only at its start, so the old files need not heal it.
+/// Whether a pod has started on a change that was then found to be bad, and still runs. Its program
+/// may have read the change only at its start, so the old files need not heal it. A pod that has
+/// worked is spared if an outage may explain the failure.
 fn has_rejected_start(pod: &Pod, head: &Head) -> bool {
-    let state = &head.rollout_state;
     let trial = (pod.health.template.as_ref()).and_then(|template| restart_of(template, head));
-    let Some(trial) = trial.filter(|trial| trial.has_ended && trial.admits(&pod_id(&pod.uid)))
-    else {
-        return false;
-    };
-    let Some(rejected) = state.rejected(&trial.hash) else {
+    let trial = trial.filter(|trial| trial.has_ended && trial.admits(&pod_id(&pod.uid)));
+    let of_turnover = || turnover_of(pod, head)?.rejected.as_ref();
+    let hash = trial.map(|trial| &trial.hash).or_else(of_turnover);
+    let Some(rejected) = hash.and_then(|hash| head.rollout_state.rejected(hash)) else {
         return false;
     };
     let may_be_outage = rejected
@@ -112,7 +126,12 @@ fn has_rejected_start(pod: &Pod, head: &Head) -> bool {
         .is_none_or(|cause| Traits::of(cause).is_weak_evidence);
     let has_run_since = (pod.health.start.oldest_run)
         .is_some_and(|started_at| started_at < rejected.rollback.at.as_second());
-    has_run_since && !may_be_outage
+    let has_worked = pod.ready || Exposure { pod, since: 0 }.has_worked();
+    if has_worked {
+        has_run_since && !may_be_outage
+    } else {
+        has_run_since || pod.health.is_backing_off
+    }
 }
 
 /// Whether a starting pod of this template is to wait for the first step. It has no files, so it

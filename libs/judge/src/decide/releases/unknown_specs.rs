@@ -55,7 +55,8 @@ fn has_new_bare_pods(context: &DecisionInput<'_>, head: &Head, rollback: &Rolled
     let was_refused_by_checks = match rollout.strategy {
         Strategy::Quorum => cause == RollbackCause::VotedDown,
         Strategy::Canary => {
-            rollout.health_gate().is_some() && cause == RollbackCause::RefusedByCanary
+            !inputs.defaults.is_inherited(rollback.revision)
+                && cause == RollbackCause::RefusedByCanary
         }
         Strategy::Immediate => false,
     };

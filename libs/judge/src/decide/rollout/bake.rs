@@ -14,7 +14,7 @@ use crate::{
         pods::{self, Exposure, Row, Sides, Stage},
         verdict::{
             Case, comparisons,
-            gates::{Bake, GateResults},
+            gates::{self, Bake, GateResults},
             returns,
         },
     },
@@ -34,8 +34,8 @@ struct Length {
 #[must_use]
 pub fn time(rollout: &Rollout, inputs: &RolloutInputs) -> Option<Span> {
     let of_steps = rollout.steps.iter().filter_map(|step| step.bake_time).max();
-    let is_gated = inputs.is_for_restarts() && !rollout.gates.is_empty();
-    let at_least = is_gated.then_some(of_steps.unwrap_or(Span::of_seconds(1)));
+    let is_due = inputs.is_for_restarts() && rollout.strategy == Strategy::Canary;
+    let at_least = is_due.then_some(of_steps.unwrap_or(Span::of_seconds(1)));
     rollout.bake_time.or(at_least)
 }
 
@@ -71,7 +71,10 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     // release, so that content does not wait for the bake time.
     let is_awaited =
         (context.desired.iter()).any(|new| head.rollout_state.comes_with_deploy(&new.hash));
-    if has_successor && (rollout.strategy == Strategy::Immediate || is_undone || is_awaited) {
+    // Only a bake time that the user has asked for delays a change that needs no candidate.
+    let needs_no_candidate = rollout.strategy == Strategy::Immediate
+        || (inputs.has_no_pod_for_steps() && rollout.bake_time.is_none());
+    if has_successor && (needs_no_candidate || is_undone || is_awaited) {
         return None;
     }
     let is_promoted = inputs.control.force_promote == Some(head.revision);
@@ -89,12 +92,7 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     let mut readers = pods::readers(head, inputs);
     let started = pods::started(head, inputs).into_iter();
     readers.extend(started.filter(|exposure| Stage::of(exposure.pod).is_witness()));
-    let time = Span::of_seconds(pods::bake_time_of_head(
-        rollout,
-        Some(time),
-        &readers,
-        inputs,
-    ));
+    let time = Span::of_seconds(pods::bake_time_of_head(head, Some(time), &readers, inputs));
     let finding = case.finding();
     let witnesses = finding.witnesses(&readers.iter().map(|reader| reader.pod).collect::<Vec<_>>());
     let Length { seconds, waits } = match &inputs.workload {
@@ -111,7 +109,8 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
         pods: &witnesses,
     };
     let is_late = inputs.seen_since(since) >= seconds + rollout.progress_deadline().seconds();
-    let mut gates = bake.evaluate(&rollout.gates, is_late, inputs);
+    let binding = gates::binding(rollout, head.revision, inputs);
+    let mut gates = bake.evaluate(&binding, is_late, inputs);
     // Gates ask the old pods while the first new pod is awaited. If no new pod ever runs, they
     // would ask forever, so they stop at the deadline.
     let is_pod_expected = inputs.seen_since(since) < rollout.progress_deadline().seconds();
@@ -119,9 +118,9 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
         gates.due.clear();
     }
     let mut excused = None;
-    if let Some(gate) = rollout.health_gate() {
+    if inputs.defaults.heeds_health(head.revision) {
         let of_others = gates.failure.clone();
-        gates.add_health(gate, &finding);
+        gates.add_health(rollout.health_gate_name(), &finding);
         let is_of_health = |verdict: &Verdict| verdict.cause != RollbackCause::Gate;
         if returns::excuses(head, &finding, inputs)
             && gates.failure.as_ref().is_some_and(is_of_health)

@@ -2,7 +2,7 @@
 //!
 //! A step chooses its canary pods among those that report ([`selection`]).
 //! Pods created during a step run the published revision until the next step, unless the candidate
-//! was deployed with them.
+//! was deployed with them, or they replace a pod that has ended.
 //!
 //! A step is complete when the canary pods have applied the candidate, the bake time is over and
 //! every gate has passed. Stale pods are not chosen. In a large cluster some pod is usually unable
@@ -11,24 +11,23 @@
 //! A canary pod whose node is lost gets a successor ([`Successors`]).
 //!
 //! A step waits while the old pods fail a gate too, and ends early if its pods are healthy while
-//! the old pods fail ([`Sides`]). Without the health gate, the health of a pod fails a step only if
-//! the pod keeps crashing.
+//! the old pods fail ([`Sides`]). It does not pass while the reload hook of a canary pod fails,
+//! because that application has not read the candidate.
 //!
-//! With the health gate, one more step follows if a workload has had no canary pod. This step comes
+//! One more step follows if a workload has had no canary pod. This step comes
 //! last for two reasons. A pause must not follow pods that the author of the steps did not choose,
 //! and fifty workloads of one pod each must not all get the candidate first.
 
-use std::borrow::Cow;
-
 use jiff::Timestamp;
 use quorate_crds::{
-    ActiveRollout, Cure, IntOrPercent, Refuser, ReplicaState, RollbackCause, Rollout, RolloutMode,
-    Step, Strategy, head::Head,
+    ActiveRollout, Cure, Refuser, ReplicaState, RollbackCause, Rollout, RolloutMode, Step,
+    Strategy, head::Head,
 };
 
 use super::{
     Evaluation, RolloutOutcome,
     selection::{self, Choice},
+    steps::{self, rules_of_step},
     successors::Successors,
 };
 use crate::{
@@ -37,9 +36,9 @@ use crate::{
             Progress, RolloutInputs, Times, Verdict,
             words::{name_list, rejection_reasons, rough_duration},
         },
-        pods::{self, Finding, Groups, Row, Sides, Victims},
+        pods::{self, Finding, Groups, Row, Sides, Stage, Victims},
         verdict::{
-            gates::{Bake, GateResults},
+            gates::{self, Bake, GateResults},
             offers,
         },
     },
@@ -56,6 +55,8 @@ struct Tally<'a> {
     /// How many of the pods that reject the candidate are no longer canary pods.
     former: usize,
     waiting: Vec<&'a Pod>,
+    /// Whether one of the waiting pods has the files, and fails to reload them.
+    has_failing_hook: bool,
 }
 
 impl Tally<'_> {
@@ -94,9 +95,12 @@ fn tally<'a>(
         silent: Vec::new(),
         former: 0,
         waiting: Vec::new(),
+        has_failing_hook: false,
     };
     let timed_out = inputs.seen_since(active.since) >= Times::REPORT_TIMEOUT;
     let awaits_hooks = inputs.seen_since(active.since) < rollout.progress_deadline().seconds();
+    let needs_every_hook =
+        inputs.defaults.heeds_health(active.proposal.revision) && !inputs.is_rotation;
     let (matches, victims) = (
         among.matcher(),
         Victims::of(inputs).filter(|victims| victims.obstacle().is_some()),
@@ -120,11 +124,16 @@ fn tally<'a>(
             continue;
         }
         tally.selected += 1;
-        // An outage can keep a hook from working. The application has not read the files then, so
-        // its bake time has not begun.
-        let has_lapsed = replica.reload.has_hook_worked && replica.reload.error.is_some();
+        // The application has not read the files while its hook fails, so its bake time has not
+        // begun. A new password must not wait for a hook that has never worked, and waits for one
+        // in an outage only until the deadline.
+        let has_lapsed = replica.reload.has_hook_worked && awaits_hooks;
+        let lacks_reload = replica.reload.error.is_some() && (needs_every_hook || has_lapsed);
         match state {
-            Some(ReplicaState::Applied) if has_lapsed && awaits_hooks => tally.waiting.push(pod),
+            Some(ReplicaState::Applied) if lacks_reload => {
+                tally.waiting.push(pod);
+                tally.has_failing_hook = true;
+            }
             Some(ReplicaState::Applied) => tally.applied.push(pod),
             Some(ReplicaState::Rejected) if is_stuck => tally.waiting.push(pod),
             Some(ReplicaState::Rejected) => {}
@@ -154,47 +163,19 @@ fn tally<'a>(
     tally
 }
 
-/// The rules of a step. The index after the last step gives the extra step for workloads that have
-/// had no canary pod. Under a strategy without steps, that extra step tries an offer on one pod.
-#[must_use]
-pub fn rules_of_step(rollout: &Rollout, index: usize) -> Option<Cow<'_, Step>> {
-    let of_workloads = || Step {
-        pods: Some(IntOrPercent::Count(1)),
-        bake_time: match rollout.strategy {
-            Strategy::Canary => rollout.steps.iter().rev().find_map(|step| step.bake_time),
-            Strategy::Immediate | Strategy::Quorum => rollout.bake_time,
-        },
-        ..Step::default()
-    };
-    let own = rollout.steps.get(index).map(Cow::Borrowed);
-    own.or_else(|| (index == rollout.steps.len()).then(|| Cow::Owned(of_workloads())))
-}
-
-/// What the health of the pods says of a candidate, if no failure were tolerated.
-#[must_use]
-pub fn findings_of_step<'a>(
-    (rollout, head): (&Rollout, &Head),
-    active: &ActiveRollout,
-    inputs: &'a RolloutInputs,
-) -> Finding<'a> {
-    let rules = rules_of_step(rollout, active.mode.step().unwrap_or_default());
-    let asked = rules.and_then(|rules| rules.bake_time);
-    let bake = pods::bake_time(rollout, asked, &pods::canaries(active, inputs));
-    pods::of_candidate((rollout, head), active, (bake, 0), inputs)
-}
-
 /// When the step's bake time began. Only time in which the pods could judge the candidate counts.
 /// So the bake time begins after the step was resumed, after the last outage, and after the first
-/// pod of a release has become ready.
+/// pod that has started on the candidate has become ready, unless a running pod has reloaded it.
 fn bake_start(active: &ActiveRollout, groups: &Groups<'_>, inputs: &RolloutInputs) -> Timestamp {
     let recorded = inputs
         .baking_since
         .filter(|at| *at >= active.since)
         .map_or(inputs.now, |at| at.min(inputs.now));
     let outages = inputs.gates.values().filter_map(|gate| gate.shared_at);
-    let of_release = groups.new.iter().map(|canary| canary.pod);
-    let first_ready = of_release
-        .filter(|pod| pod.part == Part::New)
+    let have_all_started = groups.new.iter().all(|one| one.has_started_with_files());
+    let canaries = groups.new.iter().map(|canary| canary.pod);
+    let first_ready = canaries
+        .filter(|pod| pod.part == Part::New || have_all_started)
         .filter_map(|pod| Timestamp::from_second(pod.health.start.ready?.at).ok())
         .min()
         .map(|at| at.min(inputs.now));
@@ -216,7 +197,7 @@ pub(super) fn evaluate(
     let tally = tally((rollout, active), &Step::default(), inputs);
     let (total, accepted, rejected) = (tally.selected, tally.applied.len(), tally.rejected.len());
     let groups = Groups::of_candidate(active, inputs);
-    let full_bake = pods::bake_time(rollout, rules.bake_time, &groups.new);
+    let full_bake = steps::bake_time(rollout, active, inputs);
     let cure = Cure {
         revision: active.proposal.revision,
         step: index,
@@ -259,7 +240,9 @@ pub(super) fn evaluate(
         inputs,
     };
     let successors = Successors { choice, active };
-    if let Some(verdict) = verdict_of_health(rollout, &health).or_else(|| successors.verdict()) {
+    let verdict = verdict_of_health(rollout, active, &health, inputs);
+    let verdict = verdict.or_else(|| successors.verdict());
+    if let Some(verdict) = verdict.filter(|_| !inputs.defaults.tolerates_all) {
         return (
             RolloutOutcome::RollBack(verdict.within(&step_name)),
             progress,
@@ -307,12 +290,17 @@ pub(super) fn evaluate(
     }
 }
 
-fn verdict_of_health(rollout: &Rollout, health: &Finding<'_>) -> Option<Verdict> {
-    let Some(gate) = rollout.health_gate() else {
-        return health.crash_loop();
-    };
+/// A rollout that began without a health gate fails only for a pod that keeps crashing.
+fn verdict_of_health(
+    rollout: &Rollout,
+    active: &ActiveRollout,
+    health: &Finding<'_>,
+    inputs: &RolloutInputs,
+) -> Option<Verdict> {
     let verdict = health.blame().or_else(|| health.shared_failure())?;
-    Some(health.by_gate(&gate.name, verdict))
+    let counts = !inputs.defaults.is_inherited(active.proposal.revision)
+        || (health.failed()).any(|failed| Stage::of(failed.pod) == Stage::Crashing);
+    counts.then(|| health.by_gate(rollout.health_gate_name(), verdict))
 }
 
 /// A step, with what its pods report.
@@ -334,9 +322,12 @@ struct RunningStep<'a> {
 }
 
 impl RunningStep<'_> {
+    const fn heeds_health(&self) -> bool {
+        (self.inputs.defaults).heeds_health(self.active.proposal.revision)
+    }
+
     fn counts(&self) -> String {
-        let is_untried = self.rollout.health_gate().is_some() && self.health.is_untried();
-        let untried = if is_untried {
+        let untried = if self.heeds_health() && self.health.is_untried() {
             " (untried: no pod is known to have read it)"
         } else {
             ""
@@ -383,7 +374,7 @@ impl RunningStep<'_> {
                 "{}: waiting to see whether a new version comes with it",
                 self.step_name
             ),
-            awaits_release: true,
+            awaits_start: true,
             recheck_after: Some(1),
             ..progress
         };
@@ -392,7 +383,7 @@ impl RunningStep<'_> {
 
     /// Whether the pods cannot judge the candidate, for a reason that is not the candidate's fault.
     fn is_held(&self) -> bool {
-        self.rollout.health_gate().is_some() && (self.health.is_held() || self.aftermath.is_some())
+        self.heeds_health() && (self.health.is_held() || self.aftermath.is_some())
     }
 
     /// Whether the deadline has passed. It does not apply while the pods cannot judge.
@@ -409,10 +400,10 @@ impl RunningStep<'_> {
             seconds,
             pods: &pods,
         };
-        let mut results = bake.evaluate(&self.rollout.gates, self.is_late(), self.inputs);
-        match self.rollout.health_gate() {
-            Some(gate) => results.add_health(gate, &self.health),
-            None => results.unmet.extend(self.health.recent_crashes()),
+        let gates = gates::binding(self.rollout, self.active.proposal.revision, self.inputs);
+        let mut results = bake.evaluate(&gates, self.is_late(), self.inputs);
+        if self.heeds_health() {
+            results.add_health(self.rollout.health_gate_name(), &self.health);
         }
         results.failure = results.failure.or_else(|| self.outage());
         results.unmet.extend(self.aftermath.clone());
@@ -487,6 +478,12 @@ impl RunningStep<'_> {
             let reason = format!("{step_name}: {late} within {}", rollout.progress_deadline());
             return (RolloutOutcome::TimeOut(reason), progress);
         }
+        if self.choice.guests().is_replacement_coming(active) {
+            progress.message = format!("{step_name}: waiting for a new pod that starts on it");
+            progress.awaits_start = true;
+            progress.recheck_after = Some(1);
+            return (RolloutOutcome::Wait, progress);
+        }
         let mode = self.choice.first_pods(self.chosen(), (self.index, rules));
         if was_shown && selection::awaits_successor(active, &mode, inputs) {
             progress.message = format!(
@@ -543,6 +540,8 @@ impl RunningStep<'_> {
             let within = self.rollout.progress_deadline();
             let waiting_for = if waiting.is_empty() {
                 String::new()
+            } else if self.tally.has_failing_hook {
+                format!("; no reload in {waiting}")
             } else {
                 format!("; no report from {waiting}")
             };
@@ -554,6 +553,7 @@ impl RunningStep<'_> {
             );
         }
         progress.is_held = self.aftermath.is_some();
+        progress.has_failing_hook = self.tally.has_failing_hook;
         let awaited = self.tally.waiting.iter().chain(&self.tally.silent);
         progress.awaited_pod = awaited.map(|pod| &pod.name).min().cloned();
         progress.message = if let Some(aftermath) = &self.aftermath {
@@ -563,6 +563,8 @@ impl RunningStep<'_> {
                 "{counts}; {ignored} do not report, too many to ignore; times out in {}",
                 rough_duration(self.remaining)
             )
+        } else if self.tally.has_failing_hook {
+            format!("{counts}; a reload hook fails, so it is waiting for {waiting}")
         } else {
             format!("{counts}; waiting for {waiting}")
         };
@@ -694,15 +696,19 @@ impl RunningStep<'_> {
         (mode != self.active.mode).then_some(mode)
     }
 
+    /// A default step that adds no pod would show nothing new, and is skipped.
     fn next_step(&self) -> Option<RolloutMode> {
-        let (steps, index) = (&self.rollout.steps, self.index + 1);
-        match steps.get(index) {
-            Some(rules) => Some(self.choice.extend(self.chosen(), (index, rules))),
-            None if index == steps.len() && self.rollout.health_gate().is_some() => {
-                selection::for_other_workloads(self.active, index, self.inputs)
-            }
-            None => None,
-        }
+        let steps = &self.rollout.steps;
+        let later = steps.iter().enumerate().skip(self.index + 1);
+        let mut modes = later.map(|step| self.choice.extend(self.chosen(), step));
+        let is_worthwhile = |mode: &RolloutMode| {
+            !self.inputs.defaults.has_default_steps || selection::adds_pods(&self.active.mode, mode)
+        };
+        let may_add_step = self.index < steps.len() && self.heeds_health();
+        modes.find(is_worthwhile).or_else(|| {
+            selection::for_other_workloads(self.active, steps.len(), self.inputs)
+                .filter(|_| may_add_step)
+        })
     }
 
     /// The canary pods so far. Until a pod is chosen, the pods that report decide whether the step

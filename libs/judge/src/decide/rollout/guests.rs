@@ -1,14 +1,16 @@
-//! Finds the pods that get a candidate because of what was deployed with it, and not by the choice
-//! of a step. A step lists them among its canary pods before they have any files, so that sidecars
-//! of earlier versions start on the candidate too.
+//! Finds the pods that get a candidate because of what was deployed with it or because they replace
+//! another pod, and not by the choice of a step. A step lists them among its canary pods before
+//! they have any files, so that sidecars of earlier versions start on the candidate too.
 
 use std::collections::BTreeSet;
 
-use quorate_crds::{ContentRef, RESTART_WAIT_SECONDS, Release, RestartTrial, head::Head, pod_id};
+use quorate_crds::{
+    ActiveRollout, ContentRef, RESTART_WAIT_SECONDS, Release, RestartTrial, head::Head, pod_id,
+};
 
 use crate::{
     decide::facts::RolloutInputs,
-    observed::{jobs::JobState, protections::Guard},
+    observed::{Pod, health::PodTemplate, jobs::JobState, protections::Guard},
 };
 
 /// The guests of one candidate.
@@ -34,7 +36,43 @@ impl<'a> Guests<'a> {
     pub fn all(self) -> BTreeSet<String> {
         let mut ids = self.of_restarts();
         ids.extend(self.newcomers().chain(self.of_jobs()));
+        ids.extend(self.replacements().cloned());
         ids
+    }
+
+    /// The ids of the pods that start on the candidate in the place of a pod that has ended.
+    pub fn replacements(self) -> impl Iterator<Item = &'a String> {
+        let turnover = self.head.rollout_state.health.turnover.iter();
+        let open = turnover.filter(|turnover| turnover.is_open());
+        open.flat_map(|turnover| &turnover.replacements)
+    }
+
+    /// Those pods that have yet to report. One that does not start in time must not keep the change
+    /// from the others.
+    pub fn starting_replacements(self) -> impl Iterator<Item = &'a PodTemplate> {
+        let (inputs, ids) = (self.inputs, self.replacements().collect::<BTreeSet<_>>());
+        inputs.pods.starting().filter(move |pod| {
+            let age = inputs.now.as_second() - pod.created_at;
+            age < RESTART_WAIT_SECONDS.cast_signed()
+                && !inputs.replicas.contains_key(&pod.pod)
+                && ids.contains(&pod_id(&pod.pod))
+        })
+    }
+
+    /// Whether a step without canary pods is about to get one that starts on the candidate. Another
+    /// choice would put a second pod at risk.
+    pub fn is_replacement_coming(self, active: &ActiveRollout) -> bool {
+        let (inputs, turnover) = (self.inputs, &self.head.rollout_state.health.turnover);
+        // A StatefulSet or a DaemonSet makes the successor of a pod only when that pod is gone.
+        let is_ending_canary = |pod: &Pod| {
+            let report = inputs.replicas.get(&pod.uid);
+            let ends_at = pod.template().and_then(|template| template.ends_at);
+            ends_at.is_some_and(|end| inputs.now.as_second() <= end)
+                && report.is_some_and(|report| active.selects(&pod.uid, report.created_at))
+        };
+        turnover.as_ref().is_some_and(|turnover| turnover.is_open())
+            && (self.starting_replacements().next().is_some()
+                || inputs.pods.followers().any(is_ending_canary))
     }
 
     /// The ids of those guests that do not judge the candidate.

@@ -14,10 +14,12 @@ pub mod passed;
 mod quorum;
 pub(super) mod records;
 mod selection;
+mod steps;
 mod successors;
 
 use quorate_crds::{
-    ActiveRollout, ContentRef, Cure, LostCanaries, Rollout, RolloutMode, Strategy,
+    ActiveRollout, ContentRef, Cure, JobRun, LostCanaries, OnChange, Rollout, RolloutMode,
+    Strategy,
     head::{Head, hex},
 };
 use sha2::{Digest, Sha256};
@@ -28,7 +30,10 @@ use super::{
     verdict::offers,
 };
 
-pub use canary::{findings_of_step, rules_of_step};
+pub use steps::{findings_of_step, rules_of_step};
+
+/// How many candidates in a row newer content replaces, unless `onChange` says otherwise.
+pub const MAX_SUPERSEDED: i64 = 3;
 
 /// The decision about a candidate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,6 +118,9 @@ pub fn evaluate(
         progress.gates_due.clear();
         return (RolloutOutcome::Wait, progress);
     }
+    if inputs.has_no_pod_for_steps() && !has_failed_job(head, active) {
+        return (RolloutOutcome::Accept, progress);
+    }
     if inputs.is_for_restarts() && inputs.pods.staying_fixed().next().is_some() {
         return (
             for_restarts((rollout, head), active, outcome, inputs),
@@ -120,6 +128,45 @@ pub fn evaluate(
         );
     }
     (outcome, progress)
+}
+
+/// Whether a Job has failed with the candidate. Its pod is gone, but what it has shown still
+/// counts.
+fn has_failed_job(head: &Head, active: &ActiveRollout) -> bool {
+    let mut jobs = head.rollout_state.health.jobs.values();
+    jobs.any(|job| job.change == active.proposal.hash && job.run == JobRun::FailedWithChange)
+}
+
+/// How many candidates newer content has replaced since the last publication, before this one.
+#[must_use]
+pub fn superseded_before(head: &Head, revision: i64) -> i64 {
+    let follows_one = head.rollout_state.superseded == Some(revision - 1);
+    if follows_one {
+        revision - head.revision - 1
+    } else {
+        0
+    }
+}
+
+/// Whether newer content waits for the end of this rollout. By default it does once changes come
+/// faster than rollouts end, but not for a step that is stuck, since it may be the correction.
+#[must_use]
+pub fn finishes_first(
+    (rollout, head): (&Rollout, &Head),
+    active: &ActiveRollout,
+    inputs: &RolloutInputs,
+) -> bool {
+    if let Some(choice) = rollout.on_change {
+        return choice == OnChange::Finish;
+    }
+    let needs_person = active.paused || rollout.steps.iter().any(|step| step.pause.is_some());
+    let is_on_time = || {
+        let bake = steps::bake_time(rollout, active, inputs);
+        inputs.seen_since(active.since) < bake + Times::REPORT_TIMEOUT
+    };
+    superseded_before(head, active.proposal.revision) >= MAX_SUPERSEDED
+        && !needs_person
+        && is_on_time()
 }
 
 /// Pods with fixed content cannot run a candidate. So the candidate is published, and their
@@ -183,10 +230,17 @@ pub fn begin(
     })
 }
 
-/// Whether a rollout with this plan runs under these rules.
+/// Whether a rollout with this plan runs under these rules. Earlier operators have recorded plans
+/// without the health gate that every config gets.
 #[must_use]
 pub fn is_plan_of(recorded: &str, rollout: &Rollout) -> bool {
-    recorded == plan(rollout) || recorded == quorate_crds::compat::plan(rollout)
+    let is_of =
+        |rules: &Rollout| recorded == plan(rules) || recorded == quorate_crds::compat::plan(rules);
+    is_of(rollout)
+        || is_of(&Rollout {
+            gates: rollout.own_gates().cloned().collect(),
+            ..rollout.clone()
+        })
 }
 
 /// A hash that identifies the rules of a rollout.

@@ -3,7 +3,8 @@
 //! Guarantees that only evidence ends a trial. The trial stays open if the bake time runs out
 //! without a pod, or while pods fail. It is also open for a first revision, and for a revision that
 //! replaces a lost published Secret, until a pod has been healthy with that revision for as long as
-//! a change would bake.
+//! a change would bake. The same holds for a change that no pod could try. Only a config that is
+//! meant for no pods has no trial then.
 
 use quorate_crds::{DistributedConfigSpec, OpenTrial, Rollout, Span, Strategy, head::Head};
 
@@ -36,6 +37,27 @@ pub fn was_cut_short(head: &Head) -> bool {
     (head.rollout_state.health.cure).is_some_and(|cure| cure.revision == head.revision)
 }
 
+/// Whether the published revision had no trial, because there was no pod to try it.
+#[must_use]
+pub fn had_no_pod(head: &Head) -> bool {
+    head.rollout_state.health.untried == Some(head.revision)
+}
+
+/// Whether the steps have left the trial of the published revision to the time after them.
+#[must_use]
+pub fn is_owed(head: &Head) -> bool {
+    is_open(head) && (was_cut_short(head) || had_no_pod(head))
+}
+
+/// Whether nothing suggests that a pod will ever try the config's changes.
+fn is_for_no_pods(spec: &DistributedConfigSpec, inputs: &RolloutInputs) -> bool {
+    let has_bake_time = spec.rollout.iter().any(|own| own.bake_time.is_some());
+    inputs.has_no_pod_for_steps()
+        && !spec.expects_pods()
+        && !has_bake_time
+        && !inputs.is_for_restarts()
+}
+
 /// Whether a person has ended the trial of the published revision before its time.
 #[must_use]
 pub fn was_skipped(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
@@ -51,7 +73,8 @@ pub fn passes(spec: &DistributedConfigSpec, head: &Head, inputs: &RolloutInputs)
     if state.baking_since.is_some() {
         return false;
     }
-    if !has_trial(rollout) || inputs.control.force_promote == Some(head.revision) {
+    let is_forced = inputs.control.force_promote == Some(head.revision);
+    if !has_trial(rollout) || is_forced || is_for_no_pods(spec, inputs) {
         return true;
     }
     let of_steps = rollout.steps.iter().filter_map(|step| step.bake_time).max();
@@ -100,7 +123,7 @@ pub fn open_trial(
             ..
         }
     );
-    if spec.workload.is_some() || !has_trial(&rollout_of(spec)) {
+    if spec.workload.is_some() || !has_trial(&rollout_of(spec)) || is_for_no_pods(spec, inputs) {
         return None;
     }
     let open = |passed| OpenTrial {
@@ -123,7 +146,9 @@ pub fn open_trial(
     let is_untried = match head.restored {
         Some(_) if is_pin => !passed.is_some_and(|passed| was_good(&head.hash, passed, log)),
         Some(source) => is_open(before) && passed.is_none_or(|passed| source > passed),
-        None => head.rollout_state.baking_since.is_some() || was_cut_short(head),
+        None => {
+            head.rollout_state.baking_since.is_some() || was_cut_short(head) || had_no_pod(head)
+        }
     };
     is_untried.then(|| open(passed))
 }

@@ -2,15 +2,14 @@
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ActiveRollout, CONFIRMATION_SECONDS, Fallbacks, HealthState, PodSet, Rollout, RolloutMode,
-    RolloutState, Strategy, head::Head, pod_id,
+    ActiveRollout, CONFIRMATION_SECONDS, PodSet, Rollout, RolloutMode, RolloutState, head::Head,
+    pod_id,
 };
 
 use super::rules_of_step;
 use crate::decide::{
     facts::{RolloutInputs, Times},
     pods::{is_unhealthy, usual_exits},
-    rejected_changes::RejectedChanges,
 };
 
 /// The most pods that the published Secret names as unhealthy.
@@ -33,7 +32,15 @@ pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs:
     let is_idle = state.rollout.is_none() && !is_superseded;
     let is_same_trial = (state.rollout.as_ref().zip(earlier))
         .is_some_and(|(now, earlier)| now.proposal == earlier.proposal);
+    let newest = (state.rollout.as_ref()).map_or(head.revision, |active| active.proposal.revision);
+    let rejected = earlier.filter(|_| is_idle && !is_new);
     let health = &mut *state.health;
+    if let Some(active) = rejected {
+        health.turnover =
+            (health.turnover.take()).and_then(|of| of.after_rollback(&active.proposal.hash));
+    } else if is_change {
+        health.turnover = None;
+    }
     if !is_same_trial {
         (health.chosen_at, health.lost_canaries) = (None, None);
     }
@@ -49,15 +56,13 @@ pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs:
     if let Some(active) = earlier.filter(|_| is_superseded) {
         health.interrupted = interrupted(active, health.interrupted.take());
     }
-    let has_health_rules = rollout.health_gate().is_some() || rollout.strategy == Strategy::Canary;
-    if let Some(before) = before.filter(|_| begins_trial && has_health_rules) {
+    if let Some(before) = before.filter(|_| begins_trial) {
         health.usual_exits = usual_exits::before_change(before, inputs);
     }
-    if rollout.health_gate().is_none() {
-        forget_health(health);
-        RejectedChanges::of(state).forget_sources();
-        return;
+    if begins_trial || before.is_none() {
+        health.judged_from.get_or_insert(newest);
     }
+    health.untried.take_if(|untried| *untried != head.revision);
     if is_new {
         health.fallbacks = None;
         let interrupted = before.and_then(|before| before.rollout_state.baking_since);
@@ -71,29 +76,6 @@ pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs:
         health.unhealthy = unhealthy(inputs);
     }
     health.confirmed_at = is_limited.then_some(inputs.now);
-}
-
-/// Ends the records that only the health gate keeps up to date.
-fn forget_health(health: &mut HealthState) {
-    health.unhealthy = None;
-    health.victims = None;
-    health.withdrawn_at = None;
-    health.starts.clear();
-    health.fallbacks.take_if(|all| !has_only_holds(all));
-    health.confirmed_at = None;
-    health.unproven_since = None;
-    health.failed_release = None;
-    health.stall = None;
-    health.rotation = None;
-    health.passed_gates.clear();
-    health.failing_gates.clear();
-    health.baked_code = None;
-    health.standbys = None;
-    health.next_standbys = None;
-}
-
-fn has_only_holds(fallbacks: &Fallbacks) -> bool {
-    fallbacks.pods.values().all(|own| own.is_hold)
 }
 
 /// The canary pods of a candidate that is being replaced. If they were inherited from an `earlier`

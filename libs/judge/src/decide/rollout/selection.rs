@@ -5,7 +5,8 @@
 //!
 //! If the candidate came with a release, its new pods join each step, and the pods that they
 //! replace are never chosen. The first pod of a restart takes the place of the older pods in the
-//! first step.
+//! first step. Under the default steps, all pods that start on the candidate count towards the size
+//! of a step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,6 +67,16 @@ pub(super) fn has_pods(mode: &RolloutMode) -> bool {
         RolloutMode::Vote => false,
         RolloutMode::CanaryStep { threshold, .. } => *threshold > 0,
         RolloutMode::CanaryPods { pods, .. } => !pods.is_empty(),
+    }
+}
+
+/// Whether the step `next` has more pods than the step before it.
+pub(super) fn adds_pods(before: &RolloutMode, next: &RolloutMode) -> bool {
+    use RolloutMode::{CanaryPods, CanaryStep};
+    match (before, next) {
+        (CanaryPods { pods: before, .. }, CanaryPods { pods, .. }) => !pods.is_subset(before),
+        (CanaryStep { threshold: old, .. }, CanaryStep { threshold, .. }) => threshold > old,
+        _ => true,
     }
 }
 
@@ -139,15 +150,15 @@ impl<'a> Choice<'a> {
         let needs_it = pod.part == Part::New && !pod.ready;
         if has_refused || needs_it || interrupted.is_some_and(|canaries| canaries.has(&pod.uid)) {
             Fitness::Involved
-        } else if is_unhealthy(pod) || report.reload.has_hook_worked {
+        } else if is_unhealthy(pod) || report.reload.error.is_some() {
             Fitness::Impaired
         } else {
             Fitness::Healthy
         }
     }
 
-    /// Whether a pod gets the candidate because of its pod spec, and so does not count toward the
-    /// size of a step. Such a pod has started on the candidate, or does not work yet.
+    /// Whether a pod gets the candidate because of its pod spec, and not by the choice of a step.
+    /// Such a pod has started on the candidate, or does not work yet.
     fn joins_by_release(self, pod: &Pod, report: &ReplicaReport) -> bool {
         let Some(template) = pod.health.template.as_ref() else {
             return false;
@@ -244,9 +255,23 @@ impl<'a> Choice<'a> {
         mode
     }
 
+    /// How many pods count towards the size of a step, although it cannot choose them: they start
+    /// on the candidate with their release, or have yet to report.
+    fn count_of_starts(self) -> usize {
+        if !self.inputs.defaults.has_default_steps {
+            return 0;
+        }
+        let following = self.inputs.following();
+        let of_releases = following.filter(|(pod, report)| self.joins_by_release(pod, report));
+        of_releases.count() + self.guests().starting_replacements().count()
+    }
+
     /// Moves `mode` to a step, and adds the pods that the step needs.
-    pub fn extend(self, mode: RolloutMode, (index, rules): (usize, &Step)) -> RolloutMode {
+    pub fn extend(self, mut mode: RolloutMode, (index, rules): (usize, &Step)) -> RolloutMode {
         let (inputs, matches) = (self.inputs, rules.matcher());
+        if let RolloutMode::CanaryPods { pods, .. } = &mut mode {
+            pods.extend(self.guests().replacements().cloned());
+        }
         let matching = inputs.following().filter(|(pod, report)| {
             matches(&pod.placement) && may_try(pod, inputs) && !self.joins_by_release(pod, report)
         });
@@ -260,7 +285,8 @@ impl<'a> Choice<'a> {
             })
             .collect();
         ranked.sort_unstable();
-        let needed = rules.size(ranked.len());
+        let started = self.count_of_starts();
+        let needed = rules.size(ranked.len() + started).saturating_sub(started);
         let victims = Victims::of(inputs);
         if victims.is_some_and(Victims::are_most_pods_down) {
             // Most pods are down since the last rollback, and a bad candidate could break the few

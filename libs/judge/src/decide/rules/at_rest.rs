@@ -40,8 +40,7 @@ fn choose_content(case: &Case<'_>, published: &PublishedHead) -> Decision {
     if desired.is_known_as(&head.hash, head.inputs.as_ref()) {
         return keep_published(case, published, desired);
     }
-    if case.rollout.health_gate().is_some()
-        && !desired.keeps_rollback
+    if !desired.keeps_rollback
         && let Some(state) = rejected::recall(head, desired, case.inputs)
     {
         return Action::UpdateRollout(Box::new(state)).by(Rule::RejectionRecalled);
@@ -53,6 +52,10 @@ fn choose_content(case: &Case<'_>, published: &PublishedHead) -> Decision {
         || offers::running(head, &desired.hash).is_some();
     if !needs_candidate || desired.extent == Extent::Regained || case.skips_trial(desired) {
         return Action::Publish(desired.clone()).by(Rule::ChangePublished);
+    }
+    if case.inputs.has_no_pod_for_steps() && !case.inputs.control.paused {
+        let publication = Action::Publish(desired.clone()).if_relisted(case.inputs);
+        return publication.by(Rule::ChangePublished);
     }
     // A candidate's trial takes time, and the pods would spend that time on a published revision
     // that has failed. So a rollback that is due comes first.

@@ -1,6 +1,6 @@
 //! The rules for a config with an active rollout.
 
-use quorate_crds::{ActiveRollout, OnChange, RollbackCause, RolledBack, RolloutState, head::Head};
+use quorate_crds::{ActiveRollout, RollbackCause, RolledBack, RolloutState, head::Head};
 
 use super::{first, holds::problems_of_rollout};
 use crate::{
@@ -83,13 +83,12 @@ fn is_desired(context: &DecisionInput<'_>, active: &ActiveRollout) -> bool {
     desired.is_none_or(|new| new.is_known_as(&active.proposal.hash, active.inputs.as_ref()))
 }
 
-/// Whether newer content waits for the end of this rollout, as `onChange: Finish` asks. A return to
-/// the published content is a rollback, so it never waits. Nor does an undo, or a release's
-/// content.
+/// Whether newer content waits for the end of this rollout. A return to the published content is a
+/// rollback, so it never waits. Nor does an undo, or a release's content.
 fn has_waiting_successor(case: &Case<'_>, active: &ActiveRollout) -> bool {
     let head = case.head;
     !is_desired(case.context, active)
-        && case.rollout.on_change == Some(OnChange::Finish)
+        && rollout::finishes_first((&case.rollout, head), active, case.inputs)
         && case.context.desired.as_ref().is_ok_and(|new| {
             !new.is_known_as(&head.hash, head.inputs.as_ref())
                 && !case.skips_trial(new)

@@ -284,16 +284,15 @@ fn declared_metrics_are_compared_only_under_the_default_steps() {
         command: None,
     }));
     let mut implied = |rollout: Value| {
-        trial.inputs.compares_error_rates =
-            from_value::<Rollout>(rollout).unwrap().has_default_steps();
+        let spec = from_value(json!({"layers": [], "files": [], "rollout": rollout})).unwrap();
+        trial.inputs.defaults = Defaults::of(&spec, None);
         with_implied(&[], &trial.inputs).len()
     };
-    assert_eq!(implied(json!({"strategy": "Canary"})), 1);
-    assert_eq!(
-        implied(json!({"strategy": "Canary", "steps": [{"pods": 1}]})),
-        0
-    );
-    assert_eq!(implied(json!({})), 0);
+    for rollout in [json!(null), json!({}), json!({"steps": [{"pods": 1}]})] {
+        assert_eq!(implied(rollout), 1);
+    }
+    assert_eq!(implied(json!({"strategy": "Immediate"})), 0);
+    assert_eq!(implied(json!({"maxRejected": "100%"})), 0);
 }
 
 #[test]

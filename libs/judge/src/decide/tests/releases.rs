@@ -2,9 +2,11 @@
 //! operator decides until it has nothing left to do.
 
 mod aborts;
+mod defaults;
 mod jobs;
 mod nodes;
 mod starts;
+mod turnover;
 mod web;
 
 use quorate_crds::{
@@ -29,7 +31,11 @@ fn time(second: i64) -> Timestamp {
 }
 
 fn canary(steps: &Value) -> Value {
-    json!({"strategy": "Canary", "steps": steps, "gates": [{"name": "ready", "podsReady": {}}]})
+    json!({"strategy": "Canary", "steps": steps})
+}
+
+fn immediate() -> Value {
+    json!({"strategy": "Immediate"})
 }
 
 fn one_step() -> Value {
@@ -131,7 +137,7 @@ fn content_that_only_the_old_pods_rejected_returns_with_its_release() {
         assert!(web.write("new").refuse(2).is_rolled_back());
         web
     };
-    for rollout in [one_step(), json!({"strategy": "Quorum"}), json!({})] {
+    for rollout in [one_step(), json!({"strategy": "Quorum"}), immediate()] {
         assert!(
             !rejected(&rollout).after(100).create("b1").is_rolled_back(),
             "{rollout}"
@@ -149,9 +155,9 @@ fn content_that_only_the_old_pods_rejected_returns_with_its_release() {
             "it cannot start without it"
         );
     }
-    let mut immediate = rejected(&json!({}));
-    assert_eq!(immediate.create("b1").published(), "new");
-    assert_eq!(immediate.held(), Some(3));
+    let mut at_once = rejected(&immediate());
+    assert_eq!(at_once.create("b1").published(), "new");
+    assert_eq!(at_once.held(), Some(3));
 
     let mut aborted = Web::new(&one_step());
     aborted.write("new").inputs.control.abort = Some(2);
@@ -164,7 +170,7 @@ fn content_that_only_the_old_pods_rejected_returns_with_its_release() {
             .is_rolled_back()
     );
 
-    let mut shared = Web::new(&json!({}));
+    let mut shared = Web::new(&immediate());
     shared
         .with_worker()
         .write("new")
@@ -211,7 +217,7 @@ fn content_that_has_returned_for_its_release_still_outlasts_an_outage() {
 #[test]
 fn a_new_template_of_pods_with_fixed_content_ends_their_refusal() {
     let returns = |changed_after: i64, change: fn(&mut Web)| {
-        let mut web = Web::new(&json!({}));
+        let mut web = Web::new(&immediate());
         assert!(web.write("new").refuse(2).is_rolled_back());
         change(web.after(changed_after.max(0)));
         web.inputs.template_changed_at = Some(time(START + changed_after));
@@ -265,7 +271,7 @@ fn the_files_before_a_vote_of_new_pods_are_good_to_roll_back_to() {
 #[test]
 fn old_pods_that_fail_get_their_files_back_but_no_older_secret() {
     let held = |secrets: &str, do_fail: bool| {
-        let mut web = Web::new(&json!({"gates": [{"name": "ready", "podsReady": {}}]}));
+        let mut web = Web::new(&immediate());
         web.desired.secrets = Some(secrets.into());
         web.write("new").apply("a1", 2).apply("a2", 2).create("b1");
         if do_fail {
@@ -279,89 +285,9 @@ fn old_pods_that_fail_get_their_files_back_but_no_older_secret() {
     assert_eq!(held("second", true), None);
 }
 
-/// Both pods have just crashed on the content `new`, and no pod of another pod spec exists.
-fn after_crashes(rollout: &Value, are_members: bool, secrets: &str) -> Web {
-    let mut web = Web::new(rollout);
-    for name in ["a1", "a2"] {
-        web.pod(name).health.is_member = are_members;
-    }
-    web.desired.secrets = Some(secrets.into());
-    web.write("new").apply("a1", 2).apply("a2", 2);
-    web.crash("a1").crash("a2");
-    web
-}
-
-#[test]
-fn members_that_block_their_controller_get_their_files_back_until_a_release_begins() {
-    let own = |web: &Web| web.release().current.hold.map(|hold| hold.revision);
-    let ungated = json!({});
-    assert_eq!(own(&after_crashes(&ungated, false, "first")), None);
-    assert_eq!(own(&after_crashes(&ungated, true, "second")), None);
-    let blocked = || {
-        let mut web = after_crashes(&ungated, true, "first");
-        assert_eq!((web.published(), own(&web)), ("new", Some(1)));
-        web.apply("a1", 1).apply("a2", 1).after(1);
-        web
-    };
-    let restarted = || {
-        let mut web = blocked();
-        for name in ["a1", "a2"] {
-            web.pod(name).health.start.running_since = Some(web.now());
-        }
-        web
-    };
-    let is_blamed = |web: &Web| web.head.rollout_state.blamed.is_some();
-
-    let mut released = blocked();
-    released.write("newer").serve("a1").serve("a2").after(30);
-    released.delete("a2").create("b1").start("b1", 3).after(200);
-    assert_eq!((released.held(), own(&released)), (Some(1), None));
-    assert!(!is_blamed(&released));
-
-    // The next deploy follows before the release has ended.
-    let mut overtaken = Web::new(&ungated);
-    overtaken
-        .write("new")
-        .create("b1")
-        .start("b1", 2)
-        .serve("b1")
-        .pod("b1")
-        .health
-        .is_member = true;
-    overtaken
-        .after(20)
-        .write("newer")
-        .write("newest")
-        .apply("b1", 4)
-        .crash("b1");
-    assert_eq!(own(&overtaken), Some(2));
-
-    let mut bad = restarted();
-    assert_eq!(own(bad.after(150)), Some(1), "the pods start slowly");
-    assert!(!is_blamed(&bad));
-    assert_eq!(own(bad.serve("a1").serve("a2").after(15)), None);
-    assert!(is_blamed(&bad) && bad.published() == "new");
-
-    assert_eq!(
-        own(blocked().after(40)),
-        None,
-        "the earlier files do not help"
-    );
-    let mut in_outage = blocked();
-    assert_eq!(own(in_outage.crash("a1")), None);
-    assert_eq!(
-        own(in_outage.apply("a1", 2).apply("a2", 2).crash("a1")),
-        None
-    );
-
-    let mut reverted = blocked();
-    assert_eq!(own(reverted.write("old")), None);
-    assert!(!is_blamed(&reverted) && reverted.release().awaited_since.is_none());
-}
-
 #[test]
 fn a_rotation_spares_old_pods_that_fail_on_its_files_while_they_are_being_replaced() {
-    let mut web = Web::new(&json!({}));
+    let mut web = Web::new(&immediate());
     web.write("new").apply("a1", 2).create("b1").start("b1", 2);
     assert_eq!(web.serve("b1").crash("a1").held(), Some(1));
     web.desired.secrets = Some("second".into());
@@ -397,7 +323,8 @@ fn an_edit_that_the_old_pods_rejected_does_not_wait_for_a_rotation() {
 fn a_gate_that_has_asked_only_the_old_pods_does_not_judge_a_release() {
     for (pod, counts) in [("b1", false), ("a3", true)] {
         let gate = json!({"name": "site", "http": {"port": 80}});
-        let mut web = Web::new(&json!({"bakeTime": "20s", "gates": [gate]}));
+        let mut web =
+            Web::new(&json!({"strategy": "Immediate", "bakeTime": "20s", "gates": [gate]}));
         web.write("new").apply("a1", 2).apply("a2", 2).after(1);
         web.create(pod).start(pod, 2).after(1);
         let state = web.inputs.gates.entry("site".into()).or_default();
@@ -625,15 +552,15 @@ fn the_order_of_pod_specs_changes_only_with_a_rollback() {
     assert_eq!(newest(Web::in_release().delete("b1").after(15)), "a");
     assert_eq!(newest(Web::in_release().after(25).write("old")), "a");
 
-    let mut immediate = Web::new(&json!({}));
-    immediate
+    let mut at_once = Web::new(&immediate());
+    at_once
         .write("new")
         .create("b1")
         .start("b1", 2)
         .serve("b1")
         .after(15);
-    assert_eq!(newest(immediate.write("old").after(1)), "b");
-    assert_eq!(newest(immediate.create("a3")), "a");
+    assert_eq!(newest(at_once.write("old").after(1)), "b");
+    assert_eq!(newest(at_once.create("a3")), "a");
 
     let mut member = Web::in_release();
     member.delete("b1").inputs.has_lost_pods = true;
@@ -659,7 +586,7 @@ fn a_release_that_stands_still_lets_edits_reach_its_old_pods() {
 #[test]
 fn a_verdict_of_old_pods_fails_no_tool_before_their_successors_exist() {
     let is_stalled = |web: &Web| !releases::may_get_new_judges(&web.head, &web.inputs);
-    let mut web = Web::new(&json!({}));
+    let mut web = Web::new(&immediate());
     assert!(!is_stalled(web.write("new").refuse(2)));
     assert!(is_stalled(web.after(3)));
     assert!(!is_stalled(web.delete("a1").delete("a2").after(30)));
@@ -669,7 +596,7 @@ fn a_verdict_of_old_pods_fails_no_tool_before_their_successors_exist() {
 #[test]
 fn a_crash_in_the_second_of_the_rollback_is_no_failure_of_the_old_files() {
     let reason = |seconds_later: i64| {
-        let mut web = Web::new(&json!({"gates": [{"name": "ready", "podsReady": {}}]}));
+        let mut web = Web::new(&immediate());
         web.write("new").apply("a1", 2).apply("a2", 2).crash("a1");
         assert!(web.is_rolled_back());
         let (crashed_at, mut health) = (web.now() + seconds_later, web.pod("a1").health.clone());

@@ -63,7 +63,7 @@ fn judged(shop: &Shop) -> Option<(RollbackCause, Remedy)> {
         Some(since) => {
             let (seconds, pods) = (u64::from(u32::MAX), &[][..]);
             let mut gates = GateResults::default();
-            gates.add_health(case.rollout.health_gate().unwrap(), &case.finding());
+            gates.add_health(case.rollout.health_gate_name(), &case.finding());
             case.verdict_while_baking(
                 &Bake {
                     since,

@@ -15,9 +15,7 @@ use quorate_crds::{
 
 use crate::{
     decide::{
-        facts::{
-            Action, DecisionInput, RolloutInputs, Verdict, proofs, rollout_of, words::name_list,
-        },
+        facts::{Action, DecisionInput, RolloutInputs, Verdict, proofs, words::name_list},
         pods::{self, Exposure},
     },
     observed::{Part, Pod, ReplicaReport},
@@ -58,7 +56,9 @@ pub fn record_start(context: &DecisionInput<'_>, head: &Head) -> Option<Action> 
         let has_started = pod.health.start.oldest_run >= Some(one.since) && one.works();
         (has_started && !is_known(head, code)).then_some((pod, code))
     })?;
-    rollout_of(context.spec).health_gate()?;
+    if inputs.defaults.tolerates_all {
+        return None;
+    }
     let desired = context.desired.as_ref().ok();
     let desired = desired.filter(|new| new.is_known_as(&head.hash, head.inputs.as_ref()));
     let new = KnownStart {

@@ -1,7 +1,7 @@
 //! Evaluates the gates during a bake time: that of a canary step, or that after a publication.
 
 use jiff::Timestamp;
-use quorate_crds::{Gate, RollbackCause};
+use quorate_crds::{Gate, RollbackCause, Rollout};
 
 use super::implied_gates::with_implied;
 use crate::{
@@ -54,10 +54,10 @@ impl GateResults {
     }
 
     /// Adds what the health of the pods says, as the result of this `podsReady` gate.
-    pub fn add_health(&mut self, gate: &Gate, finding: &Finding<'_>) {
-        let name = format!("gate {}", gate.name);
+    pub fn add_health(&mut self, gate: &str, finding: &Finding<'_>) {
+        let name = format!("gate {gate}");
         let named =
-            |verdict: Option<Verdict>| verdict.map(|verdict| finding.by_gate(&gate.name, verdict));
+            |verdict: Option<Verdict>| verdict.map(|verdict| finding.by_gate(gate, verdict));
         self.failure = named(finding.blame())
             .or(self.failure.take())
             .or_else(|| named(finding.shared_failure()));
@@ -66,6 +66,16 @@ impl GateResults {
             self.has_unready_pods = !finding.is_held();
         }
     }
+}
+
+/// The gates of the rules that this revision must pass.
+#[must_use]
+pub fn binding(rollout: &Rollout, revision: i64, inputs: &RolloutInputs) -> Vec<Gate> {
+    let heeds_health = inputs.defaults.heeds_health(revision);
+    let all = rollout.gates.iter();
+    all.filter(|gate| heeds_health || gate.pods_ready.is_none())
+        .cloned()
+        .collect()
 }
 
 impl Bake<'_> {

@@ -184,8 +184,7 @@ pub fn choices(rollout: &Rollout, head: &Head, log: &Log, inputs: &RolloutInputs
     let bake = rollout.bake_time.map_or(0, Span::seconds);
     let passed = good_revisions(newest, log).find(|good| has_passed(*good, bake, log, inputs));
     let passed = passed.filter(|passed| {
-        rollout.health_gate().is_some()
-            && ![hash(newest), Some(&head.hash)].contains(&hash(*passed))
+        ![hash(newest), Some(&head.hash)].contains(&hash(*passed))
             && suits(*passed, head, log, inputs)
     });
     [newest].into_iter().chain(passed).collect()

@@ -36,7 +36,7 @@ pub fn with_implied<'g>(own: &'g [Gate], inputs: &RolloutInputs) -> Cow<'g, [Gat
         });
     }
     let named = (inputs.workload.as_ref()).and_then(|workload| workload.settings.metrics.as_ref());
-    if (inputs.workload.is_some() || inputs.compares_error_rates)
+    if (inputs.workload.is_some() || inputs.defaults.compares_error_rates)
         && own.iter().all(|gate| gate.metrics.is_none())
         && (named.is_some() || offers.iter().any(|offer| offer.metrics.is_some()))
     {
@@ -62,14 +62,14 @@ pub fn is_required(gate: &Gate, inputs: &RolloutInputs) -> bool {
     inputs.workload.is_none() && gate.name != ERROR_RATE
 }
 
-/// Whether a gate counts a redirect as a successful answer. The gate of a default Canary does,
+/// Whether a gate counts a redirect as a successful answer. The implied gate of a Canary does,
 /// because a change that moves a site is common, and the config's author has not asked for a gate.
 #[must_use]
 pub fn accepts_redirects(gate: &Gate, inputs: &RolloutInputs) -> bool {
     inputs.workload.is_none() && gate.name == ERROR_RATE
 }
 
-/// Whether the gate of a default Canary has failed because the new pods refuse requests. The gate
+/// Whether the implied gate of a Canary has failed because the new pods refuse requests. The gate
 /// cannot tell whether the change is meant to refuse them.
 #[must_use]
 pub fn has_failed_for_refusals(inputs: &RolloutInputs) -> bool {

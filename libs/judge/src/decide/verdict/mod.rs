@@ -27,7 +27,7 @@ pub mod shared_undo;
 
 use std::borrow::Cow;
 
-use quorate_crds::{Gate, RollbackCause, Rollout, RolloutState, head::Head};
+use quorate_crds::{RollbackCause, Rollout, RolloutState, head::Head};
 
 use self::gates::{Bake, GateResults};
 use super::{
@@ -137,7 +137,9 @@ impl<'a> Case<'a> {
     fn verdict_of_restarts(&self) -> Option<Verdict> {
         match &self.inputs.restarts {
             RestartOutcome::Failed(workload)
-                if self.head.restored.is_none() && !self.lacks_only_nodes() =>
+                if self.head.restored.is_none()
+                    && !self.lacks_only_nodes()
+                    && !self.inputs.defaults.tolerates_all =>
             {
                 let deadline = self.rollout.progress_deadline();
                 Some(Verdict {
@@ -167,11 +169,12 @@ impl<'a> Case<'a> {
     /// such failures anyway.
     #[must_use]
     pub fn verdict_of_health(&self) -> Option<Verdict> {
-        let (head, inputs, gate) = (self.head, self.inputs, self.rollout.health_gate());
+        let (head, inputs) = (self.head, self.inputs);
+        let heeds_health = inputs.defaults.heeds_health(head.revision);
         let is_chosen =
             head.restored.is_some() || inputs.control.force_promote == Some(head.revision);
         let is_restarting = inputs.restarts == RestartOutcome::Unfinished;
-        let is_judged = (gate.is_some() || is_restarting) && !is_chosen && !inputs.is_aside();
+        let is_judged = !inputs.defaults.tolerates_all && !is_chosen && !inputs.is_aside();
         let way_back = good::restorable(head, self.context.log).filter(|_| is_judged)?;
         if !good::suits(way_back, head, self.context.log, inputs) {
             return None;
@@ -188,8 +191,9 @@ impl<'a> Case<'a> {
                 .blame()
                 .filter(|_| is_restarting && finding.cannot_start())
         };
-        gate.and_then(|gate| self.verdict_of_observation(gate, &finding))
-            .or_else(|| gate.and(self.verdict_after_abort()))
+        self.verdict_of_observation(&finding)
+            .or_else(|| self.verdict_after_abort())
+            .filter(|_| heeds_health)
             .or_else(of_restart)
     }
 
@@ -206,11 +210,11 @@ impl<'a> Case<'a> {
         })
     }
 
-    fn verdict_of_observation(&self, gate: &Gate, finding: &Finding<'_>) -> Option<Verdict> {
+    fn verdict_of_observation(&self, finding: &Finding<'_>) -> Option<Verdict> {
         let is_observed = finding.window().covers(self.inputs.now.as_second());
         let suspicion = || fallback::suspicion(self.head, self.inputs).filter(|_| is_observed);
         let verdict = self.grave_failure(finding).or_else(suspicion)?;
-        Some(finding.by_gate(&gate.name, verdict))
+        Some(finding.by_gate(self.rollout.health_gate_name(), verdict))
     }
 
     /// Grave failures count unless an operator that was away finds them long after the observation.
@@ -235,14 +239,20 @@ impl<'a> Case<'a> {
         if !stays || state.blamed.is_some() || self.context.spec.workload.is_some() {
             return None;
         }
+        // The candidate may be the cause of the failure, which the next seconds will show. So the
+        // published revision gets no blame during a rollout.
+        if state.rollout.is_some() || inputs.defaults.is_inherited(head.revision) {
+            return None;
+        }
         let finding = self.finding();
-        let blame = match self.rollout.health_gate() {
-            // The candidate may be the cause of the failure, which the next seconds will show. So
-            // the published revision gets no blame during a rollout.
-            Some(_) if state.rollout.is_some() => return None,
-            Some(_) if returns::excuses(head, &finding, inputs) => None,
-            Some(_) if state.baking_since.is_none() => self.grave_failure(&finding),
-            _ => finding.blame(),
+        let blame = if returns::excuses(head, &finding, inputs) {
+            None
+        } else if inputs.defaults.tolerates_all {
+            self.grave_failure(&self.finding().without_tolerance())
+        } else if state.baking_since.is_none() {
+            self.grave_failure(&finding)
+        } else {
+            finding.blame()
         };
         let blame = blame.or_else(|| fallback::suspicion(head, inputs));
         // Members that may recover by themselves have not failed with the revision, so the revision

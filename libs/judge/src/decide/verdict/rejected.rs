@@ -49,7 +49,7 @@ pub struct Rollback<'a> {
 impl Rollback<'_> {
     /// Records the rollback in the state that follows it.
     pub fn record(&self, state: &mut RolloutState, rollback: RolledBack) {
-        let is_gated = self.rollout.health_gate().is_some();
+        let heeds_health = self.inputs.defaults.heeds_health(rollback.revision);
         let returned = state.rejected(&rollback.hash);
         let returned = returned.filter(|before| before.standing.has_returned());
         let (retries, excuses) = returned.map_or((0, 0), |before| (before.retries, before.excuses));
@@ -98,7 +98,7 @@ impl Rollback<'_> {
             .is_shared()
             .then_some(rollback.at)
             .or(health.withdrawn_at);
-        health.victims = self.victims(&rollback.hash).filter(|_| is_gated);
+        health.victims = self.victims(&rollback.hash).filter(|_| heeds_health);
         health.interrupted = None;
         RejectedChanges::of(state).reject(rollback, new);
     }
@@ -123,9 +123,7 @@ impl Rollback<'_> {
     /// Whether the pods without the content have failed too, whichever gate was the first to tell.
     fn is_shared(&self) -> bool {
         self.cause == RollbackCause::SharedOutage
-            || (self.rollout.health_gate().is_some()
-                && self.finding.blame().is_none()
-                && self.finding.shared_failure().is_some())
+            || (self.finding.blame().is_none() && self.finding.shared_failure().is_some())
     }
 
     /// The pods whose check or reload hook has refused the content with this hash.
@@ -166,8 +164,7 @@ impl Rollback<'_> {
     }
 
     fn standing(&self, has_had_second_try: bool, doubt: Option<Doubt>) -> Standing {
-        let is_heard = self.rollout.health_gate().is_some() || self.cause == RollbackCause::Crashed;
-        let has_failures = (is_heard && self.finding.has_failures()) || doubt.is_some();
+        let has_failures = self.finding.has_failures() || doubt.is_some();
         if has_had_second_try || self.cause == RollbackCause::Aborted {
             Standing::Final
         } else if self.is_shared() || doubt == Some(Doubt::ApiServerDown) {

@@ -101,7 +101,7 @@ pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<ReturnReason> {
     let (head, inputs) = (case.head, case.inputs);
     let rejected = head.rollout_state.rejected(&rollback.hash)?;
     let gates = OldContent::of(case);
-    let is_judged = case.rollout.health_gate().is_some()
+    let is_judged = inputs.defaults.heeds_health(rollback.revision)
         || matches!(rejected.standing, Standing::Blamed | Standing::Withdrawn)
         || rejected.offered_since.is_some()
         || gates.is_some();

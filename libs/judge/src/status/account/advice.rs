@@ -90,6 +90,8 @@ pub(super) enum Advice {
     GrantAccess,
     /// A reload hook fails, whatever the files are.
     MendHook,
+    /// A step waits for a canary pod whose reload hook fails.
+    MendHookOrPromote,
     /// Containers have yet to read files on which another container has started.
     Restart,
     /// Containers have yet to read files on which no container has started.
@@ -299,6 +301,11 @@ impl Advice {
             Self::CheckAndRestart => format!("check {sources}, and then run {restart}"),
             Self::GrantAccess => "let those pods read the config, and they start".into(),
             Self::MendHook => "mend the reload hook in the annotations of those pods".into(),
+            Self::MendHookOrPromote => format!(
+                "mend the reload hook in the annotations of those pods, or publish the change \
+                 untried with {}",
+                terms.command("promote")
+            ),
             Self::Restart => format!("restart these pods now; for later changes, {DELIVERY}"),
             Self::RestartOne => format!(
                 "restart one pod first, since the change is untried; for later changes, {DELIVERY}"

@@ -25,10 +25,25 @@ apiVersion: quorate.io/v1alpha1
 kind: DistributedConfig
 metadata: {name: web}
 spec:
-  filesFrom: [{configMapRef: {name: web}}]
+  filesFrom:
+  - configMapRef: {name: web}
+  {{- if .Values.password }}
+  - secretRef: {name: login}
+  {{- end }}
   access: {serviceAccounts: [default]}
+  {{- if not .Values.shortest }}
   selector: {matchLabels: {app: web}}
-  rollout: {strategy: Canary, stepBakeTime: 5s}
+  rollout: {stepBakeTime: 5s}
+  {{- else if .Values.pause }}
+  rollout: {steps: [{pods: 1, bakeTime: 1m}, {pause: {}}]}
+  {{- end }}
+{{- end }}
+{{- if .Values.password }}
+---
+apiVersion: v1
+kind: Secret
+metadata: {name: login}
+stringData: {password: {{ .Values.password }}}
 {{- end }}
 {{- if and .Values.migration (gt (int .Values.version) 1) }}
 ---
@@ -40,15 +55,16 @@ metadata:
   annotations: {helm.sh/hook: pre-upgrade}
   {{- end }}
 spec:
+  backoffLimit: 0
   template:
     metadata: {{- include "metadata" (dict "app" "migrate" "Values" .Values) | nindent 6 }}
     spec:
-      restartPolicy: OnFailure
+      restartPolicy: Never
       terminationGracePeriodSeconds: 1
       containers:
       - name: app
         image: localhost/busybox:1
-        command: [cat, /etc/web/value]
+        command: [grep, -v, typo, /etc/web/value]
         volumeMounts: [{name: config, mountPath: /etc/web}]
       volumes: [{name: config, configMap: {name: web}}]
 {{- end }}
@@ -79,10 +95,24 @@ spec:
         - |
           : version {{ .Values.version }}
           grep -v bad /etc/web/value
+          if grep -q hang /etc/web/value; then exec sleep 1000; fi
           {{- if .Values.members }}
           grep -qw "$HOSTNAME" /etc/web/members
           {{- end }}
+          {{- if .Values.follows }}
+          httpd -p "$(cat /etc/web/port)"
+          until grep -q bad /etc/web/value; do
+            grep -q deaf /etc/web/value && killall -q httpd || true
+            sleep 1
+          done
+          exit 1
+          {{- else }}
           exec httpd -f -p "$(cat /etc/web/port)"
+          {{- end }}
         readinessProbe: {tcpSocket: {port: {{ .Values.port }}}, periodSeconds: 1, timeoutSeconds: 5}
         volumeMounts: [{name: config, mountPath: /etc/web}]
+      {{- if and .Values.password .Values.plain }}
+      volumes: [{name: config, projected: {sources: [configMap: {name: web}, secret: {name: login}]}}]
+      {{- else }}
       volumes: [{name: config, configMap: {name: web}}]
+      {{- end }}

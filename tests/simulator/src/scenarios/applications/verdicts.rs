@@ -101,7 +101,7 @@ fn canary() -> Value {
 }
 
 fn immediate() -> Value {
-    json!({"bakeTime": "5s", "gates": [{"name": "up", "podsReady": {}}]})
+    json!({"strategy": "Immediate", "bakeTime": "5s", "gates": [{"name": "up", "podsReady": {}}]})
 }
 
 impl Stage<'_> {

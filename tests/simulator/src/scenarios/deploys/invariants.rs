@@ -168,7 +168,7 @@ impl Monitor {
             .filter(|write| write.after.is_null() && write.is_by_operator())
             .count();
         let has_cause = !plan.is_good() || has_outage || !plan.next.keys.contains(FIRST.needs);
-        let may_evict = plan.rules.has_health_gate() && has_cause;
+        let may_evict = has_cause;
 
         let checks = [
             ("bad-change-spreads", is_canary && seen.spread > HAND_OVER),

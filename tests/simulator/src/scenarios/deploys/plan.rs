@@ -9,7 +9,7 @@ use crate::{dice, scenarios::protection::controller::Shape};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rules {
     Canary,
-    CanaryWithoutGate,
+    OwnSteps,
     Immediate,
     Quorum,
     Absent,
@@ -55,12 +55,8 @@ pub struct Plan {
 }
 
 impl Rules {
-    pub fn has_health_gate(self) -> bool {
-        matches!(self, Self::Canary | Self::Immediate | Self::Quorum)
-    }
-
     pub fn is_canary(self) -> bool {
-        matches!(self, Self::Canary | Self::CanaryWithoutGate)
+        matches!(self, Self::Canary | Self::OwnSteps | Self::Absent)
     }
 }
 
@@ -92,17 +88,17 @@ impl Plan {
             ..self
         };
         dice::pick(&[
-            // The members crash on the settings, and nothing rolls those back.
+            // The members crash on the settings, so their controller stands still.
             Self {
                 shape: Shape::StatefulSet,
-                rules: Rules::Absent,
+                rules: Rules::Immediate,
                 has_hook: false,
                 ..settings_first
             },
             // A password comes while such members are being replaced.
             Self {
                 shape: Shape::StatefulSet,
-                rules: Rules::Absent,
+                rules: Rules::Immediate,
                 has_hook: false,
                 replicas: 3,
                 is_template_first: true,
@@ -135,23 +131,15 @@ impl Plan {
     }
 
     fn even() -> Self {
-        use Rules::{Absent, Canary, CanaryWithoutGate, Immediate, Quorum};
-        let rules = dice::pick(&[
-            Canary,
-            Canary,
-            Canary,
-            CanaryWithoutGate,
-            Immediate,
-            Quorum,
-            Absent,
-        ]);
+        use Rules::{Absent, Canary, Immediate, OwnSteps, Quorum};
+        let rules = dice::pick(&[Canary, Canary, Canary, OwnSteps, Immediate, Quorum, Absent]);
         let (needs, keys) = dice::pick(&[
             ("old", "old"),
             ("new", "old new"),
             ("new", "new"),
             ("new", "new"),
         ]);
-        let is_bad = rules.has_health_gate() && dice::chance(0.4);
+        let is_bad = dice::chance(0.4);
         let next = Version {
             image: "web:2",
             needs,
@@ -191,15 +179,14 @@ impl Plan {
     }
 
     pub fn rollout(self) -> Value {
-        let gates = json!([{"name": "up", "podsReady": {}}]);
         match self.rules {
             Rules::Canary => json!({"strategy": "Canary", "stepBakeTime": "15s"}),
-            Rules::CanaryWithoutGate => {
+            Rules::OwnSteps => {
                 json!({"strategy": "Canary", "steps": [{"pods": 1, "bakeTime": "15s"}]})
             }
-            Rules::Immediate => json!({"bakeTime": "15s", "gates": gates}),
+            Rules::Immediate => json!({"strategy": "Immediate", "bakeTime": "15s"}),
             Rules::Quorum => json!({
-                "strategy": "Quorum", "bakeTime": "15s", "gates": gates, "progressDeadline": "10m",
+                "strategy": "Quorum", "bakeTime": "15s", "progressDeadline": "10m",
             }),
             Rules::Absent => Value::Null,
         }

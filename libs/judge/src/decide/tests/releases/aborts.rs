@@ -37,9 +37,9 @@ fn the_files_are_rolled_back_if_that_pod_fails() {
 }
 
 #[test]
-fn without_the_health_gate_the_older_pods_keep_their_files_until_a_change_passes() {
-    let ungated = json!({"strategy": "Canary", "steps": [{"pods": 1, "bakeTime": "20s"}]});
-    let (mut web, probe) = aborted(&ungated);
+fn if_all_pods_may_fail_the_older_pods_keep_their_files_until_a_change_passes() {
+    let tolerant = json!({"maxRejected": "100%", "steps": [{"pods": 1, "bakeTime": "20s"}]});
+    let (mut web, probe) = aborted(&tolerant);
     assert!(web.crash(&probe).release().fails_after_abort(2));
     assert!(web.probes().is_empty() && web.release().current.hold.is_some());
 

@@ -148,3 +148,50 @@ fn a_job_judges_a_step_only_without_serving_pods() {
     };
     assert_eq!((&*published(true), &*published(false)), ("old", "new"));
 }
+
+#[test]
+fn under_the_default_steps_a_crowd_of_jobs_starts_on_the_change_without_a_write() {
+    let mut web = Web::new(&Value::Null);
+    web.write("new").after(3).job("worker0", "a");
+    let before = web.head.clone();
+    assert!(
+        before
+            .rollout_state
+            .health
+            .turnover
+            .as_ref()
+            .unwrap()
+            .is_open()
+    );
+    for number in 1..50 {
+        web.job(&format!("worker{number}"), "a");
+    }
+    assert_eq!(web.head, before);
+    assert_eq!(
+        web.run("worker7", 2, JobState::Succeeded).warnings(),
+        [""; 0]
+    );
+    let warnings = web.run("worker8", 1, JobState::Succeeded).warnings();
+    assert!(warnings[0].starts_with("Job worker8 has started on the files"));
+}
+
+#[test]
+fn a_job_that_has_failed_for_good_is_not_the_first_job_of_the_next_change() {
+    for (rollout, is_deleted) in [
+        (two_steps(), true),
+        (two_steps(), false),
+        (Value::Null, true),
+    ] {
+        let mut web = Web::new(&rollout);
+        web.write("typo")
+            .job("migrate1", "a")
+            .run("migrate1", 2, JobState::Failed);
+        if is_deleted {
+            web.delete("migrate1-pod");
+        }
+        web.write("corrected").job("migrate2", "a");
+        assert_eq!(web.gives("migrate2"), Some(3), "{rollout}");
+        let warnings = web.run("migrate2", 3, JobState::Succeeded).warnings();
+        assert_eq!(warnings, [""; 0], "{rollout}");
+    }
+}

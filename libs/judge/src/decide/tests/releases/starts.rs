@@ -33,7 +33,7 @@ impl Web {
         web
     }
 
-    fn evicted(&self) -> Vec<String> {
+    pub(super) fn evicted(&self) -> Vec<String> {
         let inputs = self.interpreted();
         let pods = victims_to_evict(&inputs, 600);
         pods.iter().map(|pod| pod.name.clone()).collect()
@@ -339,17 +339,9 @@ fn no_pod_of_a_release_is_evicted_while_all_are_down_that_had_worked() {
 }
 
 #[test]
-fn a_bake_time_waits_for_a_hook_that_has_worked_before() {
-    for has_hook_worked in [true, false] {
-        let mut web = Web::new(&one_step());
-        let canary = web.write("new").after(3).canaries()[0].to_owned();
-        web.apply(&canary, 2);
-        let reload = &mut web.inputs.replicas.get_mut(&canary).unwrap().reload;
-        (reload.error, reload.has_hook_worked) = (Some("503".into()), has_hook_worked);
-        let expected = if has_hook_worked { "old" } else { "new" };
-        assert_eq!(web.after(1).after(30).published(), expected);
-        if has_hook_worked {
-            assert_eq!(web.apply(&canary, 2).after(1).after(21).published(), "new");
-        }
-    }
+fn under_the_default_steps_a_pod_that_cannot_wait_starts_on_the_change() {
+    let mut web = Web::new(&Value::Null);
+    web.traits.can_wait = false;
+    web.write("new").create("ar1").after(1).create("ar2");
+    assert!(web.admits("ar1") && web.admits("ar2"));
 }

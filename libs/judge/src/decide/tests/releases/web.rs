@@ -60,6 +60,9 @@ impl Web {
     pub fn interpreted(&self) -> RolloutInputs {
         let mut inputs = self.inputs.clone();
         interpret(&mut inputs, &self.spec, Some(&self.head));
+        let starting = self.inputs.pods.starting();
+        inputs.starting_workloads = starting.map(|pod| pod.workload.clone()).collect();
+        inputs.is_rotation = self.desired.is_rotation;
         inputs.victims = self.head.rollout_state.health.victims.clone();
         inputs
     }
@@ -162,6 +165,7 @@ impl Web {
             node: None,
             created_at: self.now(),
             ends_at: None,
+            deleted_at: None,
         }
     }
 

@@ -34,6 +34,7 @@ use crate::{
     decide::{
         ApplyOutcome, Desired,
         facts::{Progress, RolloutInputs, rollout_of},
+        pods::Victims,
         rollout::passed,
         verdict::good,
     },
@@ -47,6 +48,9 @@ use crate::{
 
 /// The most notes about releases. Many workloads may share a config.
 const MAX_RELEASE_NOTES: usize = 3;
+
+/// The most pods that a command in a note names.
+const MAX_NAMED_PODS: usize = 5;
 
 /// What a config's layers and sources have now.
 pub struct Written {
@@ -291,7 +295,8 @@ impl Facts<'_> {
     /// Whether a vote, a canary or a gate has judged the published revision.
     fn was_tried(&self, head: &Head) -> bool {
         let rollout = rollout_of(&self.config.spec);
-        (rollout.strategy != Strategy::Immediate || !rollout.gates.is_empty())
+        passed::has_trial(&rollout)
+            && !self.inputs.defaults.was_immediate(head.revision)
             && health::untried(&rollout, head, self.inputs).is_none()
     }
 
@@ -303,6 +308,23 @@ impl Facts<'_> {
                 "the files come from cluster {cluster}, which has made the last change, and not \
                  from this cluster's layers; values that differ between clusters belong in a \
                  second config"
+            )
+        })
+    }
+
+    /// Gives the command for the pods that a rollback has not healed. The operator may lack the
+    /// right to evict them, and a disruption budget may forbid it.
+    fn deletion_of_victims(&self) -> Option<String> {
+        let broken = Victims::of(self.inputs)?.beyond_recovery();
+        let replaceable = broken.filter(|pod| !pod.health.workload.is_empty());
+        let names: Vec<_> = (replaceable.take(MAX_NAMED_PODS))
+            .map(|pod| pod.name.as_str())
+            .collect();
+        let namespace = self.config.metadata.namespace.as_deref()?;
+        (!names.is_empty()).then(|| {
+            format!(
+                "if pods stay broken, replace them with `kubectl delete pod {} -n {namespace}`",
+                names.join(" ")
             )
         })
     }
@@ -331,8 +353,6 @@ impl Facts<'_> {
                 reason.unwrap_or_default()
             )
         });
-        let is_ungated =
-            reading.advice == Some(Advice::Undo) && rollout_of(spec).health_gate().is_none();
         let is_about_pin = matches!(
             reading.advice,
             Some(Advice::Unpin | Advice::CorrectAndUnpin)
@@ -351,11 +371,7 @@ impl Facts<'_> {
                 .then(|| "`spec.suspend` keeps later changes from the pods".to_owned()),
             is_paused_at_rest
                 .then(|| format!("rollouts are paused until {}", self.command("resume"))),
-            is_ungated.then(|| {
-                "the config has no health gate; with `rollout: {strategy: Canary}`, such a change \
-                 is rolled back by itself"
-                    .to_owned()
-            }),
+            self.deletion_of_victims(),
             self.other_cluster(),
             readers.without_access().filter(|note| {
                 reading.advice != Some(Advice::GrantAccess) && reading.cause.as_ref() != Some(note)

@@ -71,13 +71,15 @@ pub(super) fn read(
                 && !expects_pods
                 && facts
                     .progress
-                    .is_some_and(|of| of.total == 0 && !of.awaits_release);
+                    .is_some_and(|of| of.total == 0 && !of.awaits_start);
             // A canary pod that fails may stop reporting, and the step then seems to lack pods.
             // Nobody should skip that trial, so if pods have trouble, the advice is to inspect
             // them.
             let advice = if is_held {
                 let pod = readers.most_troubled();
                 Some(Advice::InspectHeld(pod.map(|pod| pod.name.clone())))
+            } else if facts.progress.is_some_and(|of| of.has_failing_hook) {
+                Some(Advice::MendHookOrPromote)
             } else if lacks_pods && troubles.count() > 0 {
                 Some(pods.inspection())
             } else {

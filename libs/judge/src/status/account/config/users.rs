@@ -159,7 +159,7 @@ pub(super) fn trial(facts: &Facts<'_>, is_failing: bool) -> Option<String> {
     if !passed::has_trial(&rollout_of(&facts.config.spec)) {
         return Some(
             "dependent configs with waitForRollout get each change at once, because this config has no trial; \
-             give it `rollout: {strategy: Canary}`"
+             remove its `strategy: Immediate`, or give it a `bakeTime`"
                 .to_owned(),
         );
     }

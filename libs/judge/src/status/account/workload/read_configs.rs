@@ -5,12 +5,9 @@ use std::sync::Arc;
 
 use quorate_crds::{Account, DistributedConfig, ReadConfig, WorkloadState};
 
-use crate::{
-    decide::rollout_of,
-    status::{
-        account::{Advice, MAX_TEXT_BYTES, Reading},
-        shown_account, truncated,
-    },
+use crate::status::{
+    account::{Advice, MAX_TEXT_BYTES, Reading},
+    shown_account, truncated,
 };
 
 /// A config that a workload's pod template names.
@@ -54,12 +51,7 @@ pub fn news_for_readers(config: &DistributedConfig) -> String {
         news.extend(changes.map(|change| format!("; last changed: {}", change.what())));
         news.extend(account.next.iter().map(|next| format!("; {next}")));
     }
-    let mut news = truncated(&news, MAX_TEXT_BYTES);
-    if rollout_of(&config.spec).health_gate().is_none() {
-        news += "; it has no health gate, so a change that breaks the pods stays: give it \
-            `rollout: {strategy: Canary}`";
-    }
-    news
+    truncated(&news, MAX_TEXT_BYTES)
 }
 
 /// Gives failing pods the next step of a config whose change they fail with.
