@@ -372,8 +372,9 @@ protection:
   # the operator the rights of workloads.enabled, and those to copy their ConfigMaps and Secrets and to
   # create their configs. Adds webhooks that fail open.
   #
-  # It is off unless it is true. To turn it off later, set it to false, which also ends all halts:
-  # docs/start/leave.md. Only that value tells Argo CD that there is something to end.
+  # Without a value, it is on in a new release that has policies.operator, and an upgrade keeps its
+  # state. Argo CD and `helm template` cannot see that state, and always render a new release. The
+  # value false turns it off, and ends all halts: docs/start/leave.md.
   enabled: null
 
 workloads:

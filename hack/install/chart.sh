@@ -33,7 +33,6 @@ first_served_namespace() {
 
 helm_upgrade() { # OPTION…
   local part key values=()
-  [ "$action" = upgrade ] || values+=(--values hack/install/first-values.yaml)
   [ -z "${VALUES:-}" ] || values+=(--values "$VALUES")
   [ -z "${SET:-}" ] || values+=(--set "$SET")
   for part in operator sidecar; do

@@ -88,7 +88,6 @@ class Install(unittest.TestCase):
             "static.sh kubectl-quorate quorate-operator quorate-sidecar images",
             PUSHED,
             f"skopeo copy oci-archive:{ARCHIVE} docker://{PUSHED}",
-            "--values hack/install/first-values.yaml",
             "image.repository=quorate/quorate-PART",
             "global.imageRegistry=registry.test ",
         )
@@ -220,12 +219,12 @@ class Install(unittest.TestCase):
         )
         self.make(REGISTRY=None, FAKE_VALUES=values)
         self.assert_calls(f"docker://{PUSHED}", "--reset-then-reuse-values")
-        self.assertNotIn("first-values", self.calls)
+        self.assertNotIn("protection", self.calls)
         self.assertIn("check --context staging --namespace shop\n", self.calls)
 
     def test_the_users_values_stay_text_and_win(self):
         self.make(VALUES="my values.yaml", SET="a={b,c},d=it's *")
-        self.assert_calls("first-values.yaml --values my values.yaml --set a={b,c},d=it's * ")
+        self.assert_calls("--values my values.yaml --set a={b,c},d=it's * ")
 
     def test_only_other_code_gets_another_tag(self):
         tags = []

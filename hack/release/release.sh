@@ -112,9 +112,8 @@ package() {
   sed -i "/^annotations:/a\\  artifacthub.io/images: '[{name: operator, image: \"$operator\"}, {name: sidecar, image: \"$sidecar\"}]'" \
     "$work/quorate/Chart.yaml"
   "$("$root/hack/helm.sh")" package "$work/quorate" --destination "$out"
-  CHART=$out/quorate-$version.tgz "$root/charts/manifest.sh" --set protection.enabled=true >"$out/quorate.yaml"
-  CHART=$out/quorate-$version.tgz "$root/charts/manifest.sh" --set protection.enabled=true,injection.mode=webhook \
-    >"$out/quorate-webhook.yaml"
+  CHART=$out/quorate-$version.tgz "$root/charts/manifest.sh" >"$out/quorate.yaml"
+  CHART=$out/quorate-$version.tgz "$root/charts/manifest.sh" --set injection.mode=webhook >"$out/quorate-webhook.yaml"
   krew "$out" >"$out/krew.yaml"
   (cd "$out" && rm -f SHA256SUMS && sha256sum -- * >SHA256SUMS)
 }

@@ -51,7 +51,8 @@ fn rendered(templates: &[&str], values: &[&str]) -> String {
     let options: Vec<&str> = options.iter().map(String::as_str).collect();
     Helm::new(None)
         .unwrap()
-        .template(&[&options[..], values].concat())
+        // Policies give the warnings only if the operator serves no webhook.
+        .template(&[&options[..], &["--set=protection.enabled=false"], values].concat())
         .unwrap()
 }
 

@@ -67,7 +67,7 @@ async fn install() -> Fixture {
     let cluster = Cluster::start_with_controllers().await.unwrap();
     let (chart, port) = (chart().display().to_string(), ports::reserve(1).unwrap()[0]);
     let values = format!(
-        "--set=protection.enabled=true,outputs.enabled=true,volumeRefresh.enabled=true,injection.webhook.port={port}"
+        "--set=outputs.enabled=true,volumeRefresh.enabled=true,injection.webhook.port={port}"
     );
     let helm = Helm::new(Some(&cluster.kubeconfig(0))).unwrap();
     helm.run(&[
@@ -698,7 +698,8 @@ async fn an_annotation_without_effect_gets_a_warning() {
     assert!(warnings(&of_another_name).contains("must be exactly"));
     assert!(warnings(&wrong_time).contains("quorate.io/bake-time has no effect"));
     assert_eq!(warnings(&deployment), "");
-    let without_switch = Helm::new(None).unwrap().template(&[]).unwrap();
+    let off = ["--set=protection.enabled=false"];
+    let without_switch = Helm::new(None).unwrap().template(&off).unwrap();
     assert!(
         without_switch.contains("no effect until Quorate's chart has the value protection.enabled")
     );

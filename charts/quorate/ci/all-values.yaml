@@ -4,7 +4,6 @@ injection: {mode: webhook, minNodeVersion: "1.35"}
 notifications: {secretRef: {name: chat, key: url, proxyKey: proxy}}
 volumeRefresh: {enabled: true}
 outputs: {enabled: true}
-protection: {enabled: true}
 collectors: [{namespace: monitoring, label: grafana_dashboard}]
 workloads: {enabled: true, kinds: [Deployment, StatefulSet, DaemonSet, Rollout]}
 resources: {requests: {cpu: 1, memory: 1Gi}, limits: {cpu: 2, memory: 1Gi}}

@@ -81,8 +81,10 @@ If pods show ErrImageNeverPull, push the images to your registry and set global.
 {{/* Completes the values that follow from others, or that `helm upgrade --reuse-values` lacks. */}}
 {{- define "quorate.derivedValues" -}}
 {{- $_ := set .Values "clusterQuorums" (.Values.clusterQuorums | default (dict "enabled" true)) }}
-{{- $protection := .Values.protection | default dict }}
-{{- $_ = set .Values "protection" (dict "enabled" (not (not $protection.enabled)) "isSetToFalse" (eq (toString $protection.enabled) "false")) }}
+{{- $given := toString (.Values.protection | default dict).enabled }}
+{{- $isOn := eq $given "true" }}
+{{- if not (has $given (list "true" "false")) }}{{ $isOn = not (empty (include "quorate.protection.isOnByDefault" .)) }}{{ end }}
+{{- $_ = set .Values "protection" (dict "enabled" $isOn "isSetToFalse" (eq $given "false")) }}
 {{- $_ = set .Values.protection "withdrawalJob" (include "quorate.withdrawal.dueJob" .) }}
 {{- $_ = set .Values.metrics "port" (.Values.metrics.port | default 8080) }}
 {{- if .Values.hostNetwork }}

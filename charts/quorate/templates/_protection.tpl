@@ -1,3 +1,26 @@
+{{/*
+"true" if protection is on although protection.enabled is not set. An operator that is installed keeps its state, so that
+no upgrade grants rights or undoes the emergency switch. Its Service is asked first, because an upgrade that fails halfway
+has changed the Service before the Deployment.
+
+Any other release gets protection, unless it lacks the policy that confines these rights. So does one that is rendered
+without a cluster, since it must be what `helm install` gives.
+*/}}
+{{- define "quorate.protection.isOnByDefault" -}}
+{{- $service := lookup "v1" "Service" .Release.Namespace (include "quorate.operator" .) }}
+{{- $deployment := lookup "apps/v1" "Deployment" .Release.Namespace (include "quorate.operator" .) }}
+{{- $state := dig "metadata" "annotations" "chart.quorate.io/protection" "" $service }}
+{{- if $state }}{{ if eq $state "enabled" }}true{{ end }}
+{{- else if or $service $deployment }}{{ include "quorate.protection.hasFlag" $deployment }}
+{{- else if .Values.policies.operator.enabled }}true
+{{- end }}
+{{- end }}
+
+{{/* "true" if the operator of this Deployment protects workloads. */}}
+{{- define "quorate.protection.hasFlag" -}}
+{{- if dig "spec" dict . | toJson | contains `"--protect-workloads"` }}true{{ end }}
+{{- end }}
+
 {{/* The kinds that can be protected, with commas between. */}}
 {{- define "quorate.protection.kinds" -}}
 {{- if .Values.protection.enabled }}{{ without .Values.workloads.kinds "Rollout" | join "," }}{{ end }}

@@ -7,7 +7,7 @@ the operator's Service says whether protection is on, or names the last such Job
   {{- $namespace := .Release.Namespace }}{{ $operator := include "quorate.operator" . }}
   {{- $state := lookup "v1" "Service" $namespace $operator | dig "metadata" "annotations" "chart.quorate.io/protection" "" }}
   {{- /* Version 0.1 has no such annotation. */}}
-  {{- $hasFlag := lookup "apps/v1" "Deployment" $namespace $operator | dig "spec" dict | toJson | contains `"--protect-workloads"` }}
+  {{- $hasFlag := lookup "apps/v1" "Deployment" $namespace $operator | include "quorate.protection.hasFlag" }}
   {{- $wasOn := or $hasFlag (eq $state "enabled") }}
   {{- $isUnfinished := and $state .Values.rbac.create (not (lookup "batch/v1" "Job" $namespace $state | dig "status" "succeeded" 0)) }}
   {{- /* Argo CD renders each sync as an installation, in which even a list finds nothing. */}}

@@ -4,7 +4,7 @@ kind: Service
 metadata:
   name: {{ include "quorate.operator" . }}
   namespace: {{ .Release.Namespace }}
-  {{- /* The next upgrade reads this: _withdrawal.tpl. */}}
+  {{- /* The next upgrade reads this: _protection.tpl and _withdrawal.tpl. */}}
   {{- $state := ternary "enabled" .Values.protection.withdrawalJob .Values.protection.enabled }}
   {{- include "quorate.annotations" (list . (ternary (dict) (dict "chart.quorate.io/protection" $state) (empty $state))) }}
   labels:

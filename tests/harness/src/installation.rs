@@ -156,7 +156,7 @@ pub fn helm(cluster: &Cluster, args: &[&str]) -> Result<()> {
         "--namespace",
         SYSTEM,
         "--set",
-        "volumeRefresh.enabled=true,outputs.enabled=true,workloads.enabled=true,protection.enabled=true",
+        "volumeRefresh.enabled=true,outputs.enabled=true,workloads.enabled=true",
     ];
     let all = [&args[..1], &release, &args[1..]].concat();
     Helm::new(Some(&cluster.kubeconfig(0)))?.run(&all).map(drop)

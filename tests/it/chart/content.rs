@@ -6,7 +6,7 @@ use quorate_harness::{
     cluster::root,
     helm::{Helm, chart},
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Parses the documents of a manifest.
 fn documents(manifest: &str) -> Vec<Value> {
@@ -227,6 +227,7 @@ fn namespaced_installs_need_no_cluster_permissions() {
         let of_cluster = |kind: &String| {
             kind.starts_with("Cluster")
                 || kind.contains("Admission")
+                || kind.contains("Webhook")
                 || kind == "CustomResourceDefinition"
         };
         kinds.filter(of_cluster).collect::<BTreeSet<String>>()
@@ -245,7 +246,8 @@ fn metrics_are_closed_unless_clients_are_named() {
     let template = ["--show-only", "templates/operator-networkpolicy.yaml"];
     let closed = &rendered(&template)[0]["spec"];
     assert_eq!(closed["policyTypes"][0], "Ingress");
-    assert!(closed["ingress"].is_null(), "{closed}");
+    let only_the_webhook = json!([{"ports": [{"port": 10250, "protocol": "TCP"}]}]);
+    assert_eq!(closed["ingress"], only_the_webhook);
     let open = &rendered(&[EVERYTHING, &template].concat())[0]["spec"];
     assert!(open["ingress"][0]["from"][0].is_object(), "{open}");
 }
@@ -269,8 +271,8 @@ fn one_value_sets_the_registry_of_all_images() {
     for object in rendered(&["--set", "global.imageRegistry=mirror.example.com"]) {
         strings_of(&object, "image", &mut images);
     }
-    // The images of the operator, of `helm test`, and of injected pods.
-    assert_eq!(images.len(), 3, "{images:?}");
+    // The images of the operator, of its withdrawal, of `helm test`, and of injected pods.
+    assert_eq!(images.len(), 4, "{images:?}");
     for image in images {
         assert!(image.starts_with("mirror.example.com/quorate/"), "{image}");
     }
@@ -298,7 +300,7 @@ fn images_are_never_pulled_from_a_strangers_account() {
         (&digests, "IfNotPresent"),
     ] {
         let (mut policies, mut notes) = (Vec::new(), Vec::new());
-        for object in rendered(&["--set=protection.enabled=true", "--set", values]) {
+        for object in rendered(&["--set", values]) {
             strings_of(&object, "imagePullPolicy", &mut policies);
             strings_of(&object, "image-pull-policy", &mut policies);
             strings_of(&object, "chart.quorate.io/note", &mut notes);

@@ -102,7 +102,7 @@ impl<'a> As<'a> {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_chart_grants_the_operator_least_privilege() {
     let (cluster, helm) = prepared().await;
-    let output = install(&helm, &["install"], &[]).unwrap();
+    let output = install(&helm, &["install"], &["--set=protection.enabled=false"]).unwrap();
     assert!(output.contains("kubectl apply -f -"), "{output}");
 
     // The controller has created the pods, so Pod Security admits them.

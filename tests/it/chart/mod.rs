@@ -4,6 +4,7 @@ mod aliases;
 mod content;
 mod delivery;
 mod install;
+mod protection;
 mod release;
 mod requirements;
 mod restore;

@@ -15,9 +15,7 @@ pub const VALUES: &str = concat!(
 
 #[test]
 fn the_first_page_counts_what_is_installed() {
-    let first_values = root().join("hack/install/first-values.yaml");
-    let values = format!("--values={}", first_values.display());
-    let objects = rendered(&[&values, "--no-hooks", "--kube-version=1.36.0"]);
+    let objects = rendered(&["--no-hooks", "--kube-version=1.36.0"]);
     let count = |kind: &str| {
         objects
             .iter()

@@ -59,7 +59,7 @@ pub fn shell<'a>(cluster: &'a Cluster, namespace: &str) -> Shell<'a> {
 /// Installs the chart with sidecars and protection, and waits until both are active.
 pub async fn install(cluster: &Cluster) {
     let commands = "helm install quorate charts/quorate --namespace quorate-system \
-            --create-namespace --wait --set protection.enabled=true
+            --create-namespace --wait
         until kubectl run test --image=none --labels=quorate.io/inject=true --dry-run=server \
             --annotations=quorate.io/config=test -o yaml | grep -c quorate-sidecar
         do sleep 1; done";

@@ -210,7 +210,7 @@ impl Site {
 /// Installs the chart, and returns the arguments with which its operator runs as a process here.
 fn install_chart(cluster: &Cluster) -> Result<Vec<String>> {
     let port = ports::reserve(1)?[0];
-    let values = format!("--set=protection.enabled=true,injection.webhook.port={port}");
+    let values = format!("--set=injection.webhook.port={port}");
     Helm::new(Some(&cluster.kubeconfig(0)))?.run(&[
         "install",
         "quorate",
