@@ -102,7 +102,7 @@ impl Helm {
 }
 
 /// Renders some templates of the chart, such as `operator-rbac`, with these arguments, and applies
-/// them.
+/// them. Protection is off unless the arguments set it, as it is in an operator without options.
 ///
 /// # Errors
 /// When the templates do not render, or the API server rejects them.
@@ -115,7 +115,8 @@ pub fn apply(cluster: &Cluster, templates: &[&str], arguments: &[&str]) -> Resul
     let file = cluster.folder().join("templates.yaml");
     fs::write(
         &file,
-        Helm::new(None)?.template(&[arguments, &options[..]].concat())?,
+        Helm::new(None)?
+            .template(&[&["--set=protection.enabled=false"], arguments, &options[..]].concat())?,
     )?;
     cluster
         .kubectl(&["apply", "-f", &file.display().to_string()])

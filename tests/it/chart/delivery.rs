@@ -119,7 +119,8 @@ async fn helm_3_installs_upgrades_and_uninstalls() {
     let deployment = || cluster.get("deployment", "quorate-system", "quorate-operator");
     install(&helm, &["upgrade"], &["--set=replicaCount=3"]).unwrap();
     assert_eq!(deployment()["spec"]["replicas"], 3);
-    helm.run(&["uninstall", "quorate", "-n", "quorate-system"])
+    // Without a node, the Job of the withdrawal would never end.
+    helm.run(&["uninstall", "quorate", "-n", "quorate-system", "--no-hooks"])
         .unwrap();
     assert!(deployment().is_null());
     assert!(

@@ -528,8 +528,16 @@ async fn upgrades_keep_settings_and_uninstalls_keep_data() {
     };
     let published = head(&cluster);
     running.process.kill();
-    helm.run(&["uninstall", "quorate", "--namespace", NAMESPACE, "--wait"])
-        .unwrap();
+    // Without a node, the Job of the withdrawal would never end.
+    helm.run(&[
+        "uninstall",
+        "quorate",
+        "-n",
+        NAMESPACE,
+        "--wait",
+        "--no-hooks",
+    ])
+    .unwrap();
     assert!(
         cluster
             .kubectl(&["-n", NAMESPACE, "get", "deployment", "quorate-operator"])

@@ -12,7 +12,9 @@ const POLICY: &str = "MutatingAdmissionPolicy";
 fn discovery_chooses_the_mode_of_injection() {
     let helm = Helm::new(None).unwrap();
     let render = |mode: &str, version: &str, served: &[&str]| {
-        let mut line = format!("--set protection.enabled=false,injection.mode={mode} --kube-version {version}");
+        let mut line = format!(
+            "--set protection.enabled=false,injection.mode={mode} --kube-version {version}"
+        );
         for kind in served {
             line += &format!(" --api-versions admissionregistration.k8s.io/v1/{kind}");
         }

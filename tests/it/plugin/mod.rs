@@ -55,6 +55,9 @@ async fn install() -> Fixture {
     let chart = Helm::new(None).unwrap().template(&[
         "--skip-tests",
         "--set=crds.install=false",
+        // The operator of these tests serves no webhooks, and there is nothing to withdraw from.
+        "--set=protection.enabled=false",
+        "--is-upgrade",
         // The sidecars of these tests have no pod's token.
         "--set=policies.replicaIdentity.exemptUsers={admin}",
         "--set=policies.heads.exemptUsers={velero}",
