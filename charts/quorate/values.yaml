@@ -211,7 +211,7 @@ metrics:
     interval: 30s
     # Name of the sidecars' port.
     port: quorate
-    # Pods to scrape.
+    # Pods to scrape. Injection gives each pod this label.
     selector:
       matchLabels: {quorate.io/inject: "true"}
   prometheusRule:
@@ -237,8 +237,8 @@ metrics:
     labels: {grafana_dashboard: "1"}
     annotations: {}
 
-# Injects sidecars into pods with the label quorate.io/inject: "true", and into annotated pods of
-# namespaces with the label quorate.io/injection: enabled: docs/config/injection.md.
+# Injects sidecars into pods with the annotation quorate.io/config or quorate.io/api:
+# docs/config/injection.md.
 injection:
   # policy: a MutatingAdmissionPolicy in the API server (Kubernetes 1.36). webhook: the operator's
   # replicas. auto: the policy if the cluster serves that kind, else the webhook. none: only

@@ -18,7 +18,7 @@ spec:
     matchLabels: {app: shop}
   template:
     metadata:
-      labels: {app: shop, quorate.io/inject: "true"}
+      labels: {app: shop}
       annotations: {quorate.io/config: shop}
     spec:
       terminationGracePeriodSeconds: 1

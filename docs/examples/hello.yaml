@@ -23,7 +23,7 @@ spec:
   selector: {matchLabels: {app: hello}}
   template:
     metadata:
-      labels: {app: hello, quorate.io/inject: "true"}
+      labels: {app: hello}
       annotations: {quorate.io/config: hello, quorate.io/watches-files: "true"}
     spec:
       terminationGracePeriodSeconds: 1

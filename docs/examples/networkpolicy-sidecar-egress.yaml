@@ -14,6 +14,7 @@ metadata:
   name: quorate-sidecars-egress
 spec:
   podSelector:
+    # Injection gives each pod this label.
     matchLabels: {quorate.io/inject: "true"}
   policyTypes: [Egress]
   egress:

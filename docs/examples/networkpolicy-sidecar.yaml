@@ -8,6 +8,7 @@ metadata:
   name: quorate-sidecars
 spec:
   podSelector:
+    # Injection gives each pod this label.
     matchLabels: {quorate.io/inject: "true"}
   policyTypes: [Ingress]
   ingress:

@@ -27,7 +27,6 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: nginx
-  labels: {quorate.io/inject: "true"}
   annotations:
     quorate.io/config: site
     quorate.io/mount.site: /etc/nginx/conf.d

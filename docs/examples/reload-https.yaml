@@ -6,7 +6,6 @@ apiVersion: v1
 kind: Pod
 metadata:
   name: prometheus
-  labels: {quorate.io/inject: "true"}
   annotations:
     quorate.io/config: web
     quorate.io/notify-http: https://localhost:9090/-/reload

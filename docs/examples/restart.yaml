@@ -26,7 +26,7 @@ spec:
   selector: {matchLabels: {app: web}}
   template:
     metadata:
-      labels: {app: web, quorate.io/inject: "true"}
+      labels: {app: web}
       annotations: {quorate.io/config: web}
     spec:
       terminationGracePeriodSeconds: 1

@@ -58,7 +58,7 @@ class Races(Case):
 
     def test_a_pod_without_a_sidecar_learns_what_it_needs(self) -> None:
         for program in self.drive_all(f"unix:{FOLDER}/missing.sock", "lead", "a"):
-            program.expect(".*label quorate.io/inject=true and the annotation quorate.io/api=unix")
+            program.expect(".*created with the annotation quorate.io/api=unix")
 
     def test_an_unanswered_write_is_not_repeated(self) -> None:
         for task in ("add", "send"):

@@ -61,7 +61,7 @@ func (c *Client) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	link, err := (&net.Dialer{Timeout: callLimit}).DialContext(ctx, network, target)
 	if err != nil {
 		return nil, &Error{"unavailable", fmt.Sprintf("the sidecar cannot be reached (%v): "+
-			"check that the pod was created with the label quorate.io/inject=true and "+
+			"check that the pod was created with "+
 			"the annotation quorate.io/api=unix, or that QUORATE_URL is right; "+
 			"without a cluster, use kubectl quorate dev", err)}
 	}

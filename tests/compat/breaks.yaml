@@ -31,6 +31,8 @@ breaks:
   - "command quorate-operator --nudge-pods: is gone"
 - step: If your manifests contain the sidecar's container
   findings: ["command quorate-sidecar --hook-seconds: is gone"]
+- step: Look for pods that have the annotation
+  findings: ["annotation quorate.io/injection: is gone"]
 - step: In your own alerts and dashboards
   findings:
   - "metric operator leads: is gone"

@@ -10,6 +10,9 @@ import yaml
 GONE = ": is gone"
 # Users have stored these, so no upgrade step can make up for their loss.
 STORED = re.compile(r"(annotation \S+|value .*|crd \S+( spec( .*)?)?): is gone")
+# What these labels asked for is the default, so an object that has one loses nothing but what an
+# upgrade step says.
+NOW_DEFAULT = {"annotation quorate.io/injection: is gone"}
 
 
 @dataclass
@@ -47,7 +50,8 @@ def omissions(entry: Break, found: set[str], steps: list[str]) -> Iterator[str]:
     for pattern in entry.findings:
         if not (own := matching(pattern, found)):
             yield f"breaks.yaml lists a break that the check does not find: {pattern}"
-        yield from (f"stored data needs this: {one}" for one in own if STORED.fullmatch(one))
+        lost = own - NOW_DEFAULT
+        yield from (f"stored data needs this: {one}" for one in lost if STORED.fullmatch(one))
         for name in {one.removesuffix(GONE).split()[-1] for one in own if one.endswith(GONE)}:
             if not re.search(rf"(?<![a-zA-Z]){re.escape(name)}(?![a-zA-Z])", shown):
                 yield f"the upgrade step with the words {entry.step!r} does not name `{name}`"

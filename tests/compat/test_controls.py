@@ -437,6 +437,8 @@ class Controls(unittest.TestCase):
         for subject, is_stored in [
             ("value operator replicas", True),
             ("annotation quorate.io/hook-seconds", True),
+            ("annotation quorate.io/inject", True),
+            ("annotation quorate.io/injection", False),
             ("crd Config/v1 spec rollout deadline", True),
             ("crd ClusterSet/v1", True),
             ("command op --nudge", False),

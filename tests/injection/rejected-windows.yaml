@@ -11,4 +11,4 @@ spec:
   - {name: web, image: nginx}
 ---
 rejected:
-- 'pods on Windows are not supported: remove the label quorate.io/inject, and mount the published Secret CONFIG.quorate as a volume'
+- 'pods on Windows are not supported: set the label quorate.io/inject to false, and mount the published Secret CONFIG.quorate as a volume'

@@ -1,4 +1,4 @@
-# Without the label, nothing is injected.
+# The annotation is enough, and the pod gets the label.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -10,4 +10,4 @@ spec:
   containers:
   - {name: web, image: nginx}
 ---
-unchanged
+- {op: add, path: /metadata/labels/quorate.io~1inject, value: "true"}

@@ -34,6 +34,8 @@ const UNSERVED: &str = "elsewhere";
 const STRICT: &str = "strict";
 /// The label of the parameters, whose name depends on their content.
 const PARAMETERS: &str = "app.kubernetes.io/component=injection";
+/// Policies give the warnings only if the operator serves no webhook.
+const WITHOUT_WEBHOOKS: &str = "--set=protection.enabled=false";
 const TEMPLATES: [&str; 6] = [
     "warnings",
     "neighbours",
@@ -51,12 +53,11 @@ fn rendered(templates: &[&str], values: &[&str]) -> String {
     let options: Vec<&str> = options.iter().map(String::as_str).collect();
     Helm::new(None)
         .unwrap()
-        // Policies give the warnings only if the operator serves no webhook.
-        .template(&[&options[..], &["--set=protection.enabled=false"], values].concat())
+        .template(&[&options[..], &[WITHOUT_WEBHOOKS], values].concat())
         .unwrap()
 }
 
-/// Starts a cluster with the chart's injection in two of three namespaces.
+/// Starts a cluster with the chart's injection in all of its namespaces but `UNSERVED`.
 async fn cluster_with_injection(values: &[&str]) -> Cluster {
     let cluster = Cluster::with(Options {
         controller_manager: true,
@@ -77,12 +78,12 @@ async fn cluster_with_injection(values: &[&str]) -> Cluster {
             "pod-security.kubernetes.io/enforce=restricted",
         ])
         .unwrap();
-    let served = format!("operator.namespaces={{{SERVED},{STRICT}}}");
+    let served = format!("operator.namespaces={{{SERVED},{STRICT},kube-system,quorate-system}}");
     apply(
         &cluster,
         &rendered(&TEMPLATES, &[&["--set", &served], values].concat()),
     );
-    for namespace in [SERVED, UNSERVED, STRICT] {
+    for namespace in [SERVED, UNSERVED, STRICT, "kube-system", "quorate-system"] {
         wait_for("the default service account", || async {
             cluster
                 .read(&format!(
@@ -95,8 +96,13 @@ async fn cluster_with_injection(values: &[&str]) -> Cluster {
     }
     // The API server applies new policies with a delay.
     wait_for("the mutation to be in force", || async {
-        let pod = create(&cluster, SERVED, &pod("probe", &[("config", "web")]))?;
-        if has_sidecar(&pod) {
+        let labelled = create(&cluster, SERVED, &pod("probe", &[("config", "web")]))?;
+        let annotated = create(
+            &cluster,
+            SERVED,
+            &namespaces::annotated(&[("config", "web")]),
+        )?;
+        if has_sidecar(&labelled) && has_sidecar(&annotated) {
             Ok(())
         } else {
             Err("no sidecar".to_owned())
@@ -245,7 +251,11 @@ async fn policy_and_plugin_inject_identically() {
         let by_plugin = plugin(&manifest, &[]);
         // Negative control: without the policy, pods are neither injected nor rejected.
         let by_nobody = create(&cluster, UNSERVED, &manifest).unwrap();
-        assert_eq!(has_sidecar(&by_nobody), name == "injected", "{name}");
+        assert_eq!(
+            has_sidecar(&by_nobody),
+            name.starts_with("injected"),
+            "{name}"
+        );
         if let Some(problems) = expected["rejected"].as_array() {
             let problems: Vec<&str> = problems
                 .iter()
@@ -318,12 +328,13 @@ async fn policy_and_plugin_inject_identically() {
 
     platforms::assigned_ids_are_left_out(&cluster).await;
 
-    // A controller creates the pods of a workload, whether or not the plugin has injected it.
+    // A controller creates the pods of a workload, whether or not the plugin has injected it. Both
+    // get the label by which the operator finds them.
     let deployment = |name: &str| {
         let template: Value = serde_json::from_str(&pod("template", &[("config", "web")])).unwrap();
         json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": name, "namespace": SERVED},
             "spec": {"selector": {"matchLabels": {"app": name}}, "template": {"spec": template["spec"], "metadata": {
-                "labels": {"app": name, "quorate.io/inject": "true"},
+                "labels": {"app": name},
                 "annotations": template["metadata"]["annotations"]}}}})
         .to_string()
     };
@@ -338,7 +349,7 @@ async fn policy_and_plugin_inject_identically() {
                 "get",
                 "pods",
                 "-l",
-                &format!("app={name}"),
+                &format!("app={name},quorate.io/inject=true"),
                 "-o",
                 "json",
             ]);
@@ -357,10 +368,11 @@ async fn policy_and_plugin_inject_identically() {
 
     warnings::admission_and_plugin_warn_alike(&cluster, warnings::Source::Policy);
     warnings::risky_takeovers_get_warnings(&cluster, warnings::Source::Policy);
-    warnings::label_and_config_must_come_together(&cluster, warnings::Source::Policy);
+    warnings::pods_that_will_lack_a_sidecar_are_warned_of(&cluster, warnings::Source::Policy);
     neighbours::no_order_of_injectors_blocks_a_pod(&cluster).await;
     limits::large_pods_meet_a_stated_limit(&cluster);
     limits::a_limit_range_has_an_answer(&cluster).await;
+    namespaces::the_annotation_is_enough_outside_two_namespaces(&cluster);
     namespaces::only_annotated_pods_depend_on_the_policy(&cluster).await;
 }
 
@@ -424,8 +436,8 @@ async fn labelled_pods_never_start_without_a_sidecar() {
             })
             .await
             .unwrap();
-            let unlabelled = manifest.replace("quorate.io/inject", "app");
-            assert!(!has_sidecar(&create(cluster, SERVED, &unlabelled).unwrap()));
+            let other = namespaces::annotated(&[]);
+            assert!(!has_sidecar(&create(cluster, SERVED, &other).unwrap()));
         }
     };
     cluster

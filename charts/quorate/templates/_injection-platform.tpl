@@ -22,7 +22,7 @@
 
     !(variables.settings['startup'] in ['probe', 'hook']) ? 'quorate.io/startup must be probe or hook' : '',
 
-    variables.isWindows ? 'pods on Windows are not supported: remove the label quorate.io/inject, and mount the published Secret'
+    variables.isWindows ? 'pods on Windows are not supported: set the label quorate.io/inject to false, and mount the published Secret'
     + ' CONFIG.quorate as a volume' : ''
     ]).filter(problem, problem != '')
 {{- end }}

@@ -157,17 +157,35 @@ matchConstraints:
   - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
 {{- end }}
 
-{{/* Select the pods that need no label, and then those of them that ask for a sidecar. */}}
-{{- define "quorate.injection.namespaceSelectors" -}}
+{{/* The namespaces in which only a pod with the label gets a sidecar. The cluster and the operator
+     need their pods in order to recover, so an annotation alone must not make them depend on Quorate.
+     operator/src/webhook/warnings.rs has the same list. */}}
+{{- define "quorate.injection.exemptNamespaces" -}}
+{{ list "kube-system" .Release.Namespace | uniq | toJson }}
+{{- end }}
+
+{{/* Selects the pods whose annotations decide. No selector can match an annotation. */}}
+{{- define "quorate.injection.unlabelled" -}}
 namespaceSelector:
-  matchLabels: {quorate.io/injection: enabled}
+  matchExpressions: [{key: kubernetes.io/metadata.name, operator: NotIn, values: {{ include "quorate.injection.exemptNamespaces" . }}}]
 objectSelector:
   matchExpressions: [{key: quorate.io/inject, operator: DoesNotExist}]
 {{- end }}
 
 {{- define "quorate.injection.isAnnotated" -}}
-- name: is-annotated
-  expression: "['quorate.io/config', 'quorate.io/api'].exists(name, object.metadata.?annotations[?name].hasValue())"
+['quorate.io/config', 'quorate.io/api'].exists(name, object.metadata.?annotations[?name].hasValue())
+{{- end }}
+
+{{/* The only match condition on the content of a pod without the label. It is evaluated for nearly every
+     pod of the cluster, and an error would reject that pod, so it looks for the annotation first.
+     A sidecar that was written by hand may have any name. In Rust: libs/injection/src/wish.rs. */}}
+{{- define "quorate.injection.asksByAnnotation" -}}
+- name: asks-for-a-sidecar
+  expression: >-
+    {{ include "quorate.injection.isAnnotated" . }} &&
+    ![object.spec.?initContainers.orValue([]), object.spec.?containers.orValue([])].exists(containers,
+    size(containers) <= 1000 && containers.exists(container, container.?name.orValue('') == 'quorate-sidecar'
+    || container.?image.orValue('').matches('(^|/)quorate-sidecar([:@][^/]*)?$')))
 {{- end }}
 
 {{- define "quorate.injection.binding" -}}

@@ -1,9 +1,9 @@
 {{- if eq (include "quorate.injection.mode" .) "policy" }}
-{{- range $byNamespace := list false true }}
+{{- range $byAnnotation := list false true }}
 {{- with $ }}
-{{- $name := printf "%s-injection%s" (include "quorate.fullname" .) (ternary "-namespaces" "" $byNamespace) }}
+{{- $name := printf "%s-injection%s" (include "quorate.fullname" .) (ternary "-namespaces" "" $byAnnotation) }}
 ---
-# Adds the sidecar, its volumes and the mounts to {{ ternary "annotated pods in labelled namespaces" "labelled pods" $byNamespace }}.
+# Adds the sidecar, its volumes and the mounts to {{ ternary "annotated pods without the label" "labelled pods" $byAnnotation }}.
 # The API server runs it, so there is no webhook that can fail.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
@@ -13,12 +13,12 @@ metadata:
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
 spec:
-  {{- if $byNamespace }}
+  {{- if $byAnnotation }}
   # The parameters are in the policy. The API server looks for a ConfigMap before it looks at
-  # matchConditions, so a missing one would stop all pods of these namespaces.
+  # matchConditions, so a missing one would stop all pods of the cluster.
   failurePolicy: Fail
   matchConstraints:
-    {{- include "quorate.injection.namespaceSelectors" . | nindent 4 }}
+    {{- include "quorate.injection.unlabelled" . | nindent 4 }}
     resourceRules:
     - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
   {{- else }}
@@ -27,14 +27,15 @@ spec:
   # Runs again after other plugins have changed the pod. A pod that has its sidecar stays as it is.
   reinvocationPolicy: IfNeeded
   matchConditions:
-  {{- if $byNamespace }}
-  {{- include "quorate.injection.isAnnotated" . | nindent 2 }}
-  {{- end }}
+  {{- if $byAnnotation }}
+  {{- include "quorate.injection.asksByAnnotation" . | nindent 2 }}
+  {{- else }}
   - name: has-no-sidecar
     expression: "!{{ include "quorate.injection.hasSidecar" . }}"
+  {{- end }}
   variables:
   - name: parameters
-    expression: {{ ternary (include "quorate.injection.parameters" . | fromYaml | toJson) "params.data" $byNamespace | quote }}
+    expression: {{ ternary (include "quorate.injection.parameters" . | fromYaml | toJson) "params.data" $byAnnotation | quote }}
   {{- include "quorate.injection.variables" . | nindent 2 }}
   - name: hasFsGroup
     expression: object.spec.?securityContext.?fsGroup.hasValue()
@@ -198,7 +199,7 @@ spec:
         + (!variables.checksVolumes ? [] : [Object.spec.initContainers.volumeMounts{name: 'quorate-check', subPath: 'volumes', mountPath: '/.quorate/checked'}])
         + variables.replacedNames.map(name, Object.spec.initContainers.volumeMounts{name: name, mountPath: '/.quorate/volumes/' + name})
         }}]
-  {{- if $byNamespace }}
+  {{- if $byAnnotation }}
   # With the label, the pod is validated, listed and scraped like any other.
   - patchType: JSONPatch
     jsonPatch:
@@ -215,7 +216,7 @@ metadata:
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
 spec:
-  {{- if $byNamespace }}
+  {{- if $byAnnotation }}
   policyName: {{ $name }}
   {{- include "quorate.injection.served" . | indent 2 }}
   {{- else }}

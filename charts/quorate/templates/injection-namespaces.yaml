@@ -1,6 +1,6 @@
 {{- if ne .Values.injection.mode "none" }}
-# Rejects annotated pods that have missed the injection in a labelled namespace. The injection gives
-# them the label quorate.io/inject, so this policy sees none of the others.
+# Rejects annotated pods that have missed the injection. The injection gives a pod the label
+# quorate.io/inject, so this policy sees none of the others.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -11,15 +11,15 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
-    {{- include "quorate.injection.namespaceSelectors" . | nindent 4 }}
+    {{- include "quorate.injection.unlabelled" . | nindent 4 }}
     resourceRules:
     - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
   matchConditions:
-  {{- include "quorate.injection.isAnnotated" . | nindent 2 }}
+  {{- include "quorate.injection.asksByAnnotation" . | nindent 2 }}
   validations:
-  - expression: {{ include "quorate.injection.hasSidecar" . }}
+  - expression: 'false'
     message: >-
-      the pod has annotations of Quorate, and its namespace the label quorate.io/injection, but it got
+      the pod has the annotation quorate.io/config or quorate.io/api, but it got
       no sidecar: upgrade Quorate's chart, which restores the injection
 ---
 {{ include "quorate.policyBinding" (list . "injection-namespaces") }}

@@ -21,7 +21,8 @@ spec:
     resourceRules:
     - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE]}
   matchConditions:
-  {{- include "quorate.injection.isAnnotated" . | nindent 2 }}
+  - name: is-annotated
+    expression: {{ include "quorate.injection.isAnnotated" . | quote }}
   variables:
   {{- include "quorate.injection.limits" "object" | nindent 2 }}
   - name: inits

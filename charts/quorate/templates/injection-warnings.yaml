@@ -97,7 +97,7 @@ spec:
 ---
 {{ include "quorate.policyBinding" (list . "injection-warnings") | replace "[Deny]" "[Warn]" }}
 ---
-# Says when label and config do not come together, and when a Guaranteed pod becomes Burstable.
+# Says when pods will be rejected or get no sidecar, and when a Guaranteed pod becomes Burstable.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -142,11 +142,11 @@ spec:
   # This needs the namespace, so the plugin does not repeat it.
   - expression: >-
       request.kind.kind == 'Pod' || variables.isLabelled || !('quorate.io/config' in variables.podAnnotations)
-      || namespaceObject.metadata.?labels[?'quorate.io/injection'].orValue('') == 'enabled'
+      || !(request.namespace in {{ include "quorate.injection.exemptNamespaces" . }})
       || variables.excess != '' || variables.podContainers.exists(container, container.name == 'quorate-sidecar')
     message: >-
-      quorate.io/config has no effect, because the pods lack the label quorate.io/inject: "true". Add it, or
-      give the namespace the label quorate.io/injection: enabled
+      quorate.io/config has no effect, because pods in this namespace also need the label
+      quorate.io/inject: "true"
   - expression: >-
       variables.excess != '' || 'quorate.io/cpu-request' in variables.podAnnotations || !variables.isGuaranteed
       || ['cpu', 'memory'].exists(name, variables.classLimits[name].exists(amount, !amount.matches('^[0-9.]{1,12}[A-Za-z]{0,2}$')))

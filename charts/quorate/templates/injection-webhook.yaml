@@ -12,35 +12,36 @@ metadata:
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
 webhooks:
-{{- range $byNamespace := ternary (list false true) list $injects }}
+{{- range $byAnnotation := ternary (list false true) list $injects }}
 {{- with $ }}
-- name: {{ ternary "namespace" "sidecar" $byNamespace }}-injection.quorate.io
+- name: {{ ternary "namespace" "sidecar" $byAnnotation }}-injection.quorate.io
   admissionReviewVersions: [v1]
   sideEffects: None
   # No such pod starts without its files.
   failurePolicy: Fail
   timeoutSeconds: {{ .Values.injection.webhook.timeoutSeconds }}
   clientConfig:
-    service: {namespace: {{ .Release.Namespace }}, name: {{ $name }}, port: {{ .Values.injection.webhook.port }}, path: /inject{{ if $byNamespace }}-annotated{{ end }}}
+    service: {namespace: {{ .Release.Namespace }}, name: {{ $name }}, port: {{ .Values.injection.webhook.port }}, path: /inject{{ if $byAnnotation }}-annotated{{ end }}}
   rules:
   - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
-  {{- if $byNamespace }}
-  {{- include "quorate.injection.namespaceSelectors" . | nindent 2 }}
+  {{- if $byAnnotation }}
+  {{- include "quorate.injection.unlabelled" . | nindent 2 }}
   {{- else }}
   objectSelector:
     matchLabels: {quorate.io/inject: "true"}
   {{- end }}
   matchConditions:
-  {{- if $byNamespace }}
-  {{- include "quorate.injection.isAnnotated" . | nindent 2 }}
-  {{- end }}
   {{- with .Values.operator.namespaces }}
   - name: is-served
     expression: {{ printf "request.namespace in %s" (toJson .) | quote }}
   {{- end }}
+  {{- if $byAnnotation }}
+  {{- include "quorate.injection.asksByAnnotation" . | nindent 2 }}
+  {{- else }}
   # Pods from `kubectl quorate inject` do not depend on the operator.
   - name: has-no-sidecar
     expression: "!{{ include "quorate.injection.hasSidecar" . }}"
+  {{- end }}
 {{- end }}
 {{- end }}
 {{- include "quorate.protection.webhooks" . }}

@@ -26,7 +26,7 @@ spec:
       labels: {{ merge (dict "severity" (eq (include "quorate.injection.mode" $) "webhook" | ternary "critical" "warning")) .alertLabels | toJson }}
       annotations:
         summary: No operator of Quorate is the leader, or none provides metrics
-        description: Changes of configs do not reach the pods. Running pods keep their files, and new pods of protected workloads use their sources directly. With the injection webhook, labelled pods cannot be created while no replica is ready.
+        description: Changes of configs do not reach the pods. Running pods keep their files, and new pods of protected workloads use their sources directly. With the injection webhook, pods that ask for a sidecar cannot be created while no replica is ready.
         runbook_url: {{ .runbookURL }}#quorateoperatorabsent
     - alert: QuorateOperatorForbidden
       expr: sum(increase(quorate_operator_errors_total{namespace="{{ $.Release.Namespace }}",category="api_forbidden"}[15m])) > 0

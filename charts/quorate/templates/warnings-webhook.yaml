@@ -12,22 +12,13 @@ metadata:
   labels:
     {{- include "quorate.labels" . | nindent 4 }}
 webhooks:
-{{- range $isOfLabel := ternary (list false true) (list false) $injects }}
-{{- with $ }}
-- name: {{ if $isOfLabel }}label-{{ end }}warnings.quorate.io
+- name: warnings.quorate.io
   admissionReviewVersions: [v1]
   sideEffects: None
   failurePolicy: Ignore
   timeoutSeconds: 2
   clientConfig:
-    service: {namespace: {{ .Release.Namespace }}, name: {{ $name }}, port: {{ .Values.injection.webhook.port }}, path: /warn{{ if $isOfLabel }}-unlabelled{{ end }}}
-  {{- if $isOfLabel }}
-  namespaceSelector:
-    matchExpressions: [{key: quorate.io/injection, operator: NotIn, values: [enabled]}]
-  rules:
-  - {apiGroups: [apps], apiVersions: [v1], resources: [deployments, statefulsets, daemonsets], operations: [CREATE, UPDATE], scope: Namespaced}
-  - {apiGroups: [batch], apiVersions: [v1], resources: [jobs, cronjobs], operations: [CREATE, UPDATE], scope: Namespaced}
-  {{- else }}
+    service: {namespace: {{ .Release.Namespace }}, name: {{ $name }}, port: {{ .Values.injection.webhook.port }}, path: /warn}
   rules:
   - {apiGroups: [apps], apiVersions: [v1], resources: [deployments, statefulsets, daemonsets, replicasets], operations: [CREATE, UPDATE], scope: Namespaced}
   - {apiGroups: [batch], apiVersions: [v1], resources: [jobs, cronjobs], operations: [CREATE, UPDATE], scope: Namespaced}
@@ -35,7 +26,6 @@ webhooks:
   - {apiGroups: [""], apiVersions: [v1], resources: [pods], operations: [CREATE], scope: Namespaced}
   {{- if not .Values.operator.namespaces }}
   - {apiGroups: [""], apiVersions: [v1], resources: [namespaces], operations: [CREATE, UPDATE]}
-  {{- end }}
   {{- end }}
   matchConditions:
   {{- with .Values.operator.namespaces }}
@@ -47,13 +37,6 @@ webhooks:
     expression: >-
       request.userInfo.username != '{{ include "quorate.operatorUser" . }}' &&
       (request.resource.resource.matches('^(deployment|statefulset|daemonset)s$') || !has(object.metadata.ownerReferences))
-  {{- if $isOfLabel }}
-  - name: gets-no-sidecar
-    expression: >-
-      {{ $pod }}.?metadata.?annotations[?'quorate.io/config'].hasValue() &&
-      !{{ $pod }}.?metadata.?labels[?'quorate.io/inject'].hasValue() &&
-      !{{ include "quorate.injection.hasSidecar" . | replace "object.spec" (printf "%s.spec" $pod) }}
-  {{- else }}
   - name: is-marked
     expression: >-
       {{- if $injects }}
@@ -63,9 +46,6 @@ webhooks:
       [dyn(object), {{ $pod }}].exists(holder, holder.?metadata.?labels[?'quorate.io/protect'].hasValue() ||
       ['protect', 'protected', 'protection', 'live', 'copied', 'settle-time', 'bake-time', 'gate-http', 'gate-metrics', 'labels'].exists(name,
       holder.?metadata.?annotations[?('quorate.io/' + name)].hasValue()))
-  {{- end }}
-{{- end }}
-{{- end }}
 # Helm reads a config's status right after it has applied the config. This holds that write until the
 # status is about the ConfigMaps and Secrets of the same release.
 - name: current-status.quorate.io

@@ -12,13 +12,16 @@ use crate::{
     commands::lint::{Diagnostic, diagnostics_text},
     exit::{CliError, Exit, Result},
     format::Style,
-    manifest::files::{self, ManifestText},
+    manifest::{
+        files::{self, ManifestText},
+        pods::CONFIGS,
+    },
     options::{self, Output},
     pointer,
     printer::{Printer, note, write_stdout},
 };
 
-const UNSUPPORTED: &str = "not injected: this label is in no pod template (metadata beside \
+const UNSUPPORTED: &str = "not injected: this is in no pod template (metadata beside \
     spec.containers); add the sidecar by hand, or leave it to the cluster's policy with \
     --skip-unsupported";
 
@@ -103,7 +106,7 @@ struct Injection {
     text: String,
     problems: Vec<Diagnostic>,
     notes: Vec<Diagnostic>,
-    /// Labels that ask for a sidecar where no pod template is.
+    /// Labels and annotations that ask for a sidecar where no pod template is.
     unsupported: Vec<Diagnostic>,
 }
 
@@ -162,7 +165,7 @@ impl Injection {
                     Ok(InjectOutcome::AlreadyInjected) => {}
                     Ok(InjectOutcome::NotRequested) => {
                         self.notes.extend(
-                            missing_label_note(node, &path)
+                            misplaced_annotation_note(node, &path)
                                 .map(|(position, text)| whose(at(position, text))),
                         );
                     }
@@ -240,34 +243,19 @@ fn position_of(problem: &InjectionProblem, node: &Node, path: &[String]) -> Posi
         .0
 }
 
-/// A note for a pod without the label that has an annotation, or whose workload has the label: the
-/// user probably wants a sidecar.
-fn missing_label_note(node: &Node, path: &[String]) -> Option<(Position, String)> {
-    let of_pod = |rest: [&str; 3]| {
-        let rest = rest.map(str::to_owned);
-        let (position, _, is_there) =
-            node.walk(&path.iter().cloned().chain(rest).collect::<Vec<_>>());
+/// A note for a workload that has the annotation itself, and not in its pod template.
+fn misplaced_annotation_note(node: &Node, path: &[String]) -> Option<(Position, String)> {
+    let annotation_of = |holder: &[String]| {
+        let field = ["metadata", "annotations", CONFIGS].map(str::to_owned);
+        let (position, _, is_there) = node.walk(&[holder, &field].concat());
         is_there.then_some(position)
     };
-    let annotated = of_pod(["metadata", "annotations", "quorate.io/config"]);
-    let of_object = || {
-        // The label of a workload has no effect: only that of its template counts.
-        let own: Vec<&str> = path_of_object(path)
-            .iter()
-            .map(String::as_str)
-            .chain(["metadata", "labels", request::LABEL])
-            .collect();
-        let (position, _, is_there) = node.walk(&own);
-        is_there.then_some(position)
-    };
-    let position = annotated.or_else(of_object)?;
-    let label = request::LABEL;
-    Some((
-        position,
-        format!(
-            "not injected: the pod, or the template of a workload, needs the label {label}: \"true\""
-        ),
-    ))
+    if annotation_of(path).is_some() {
+        return None;
+    }
+    let position = annotation_of(path_of_object(path))?;
+    let note = format!("not injected: {CONFIGS} belongs in the pod template");
+    Some((position, note))
 }
 
 /// The path to the object that a pod or template belongs to, which may be an item of a list.
@@ -354,24 +342,22 @@ spec:
     }
 
     #[test]
-    fn pods_without_the_label_are_unchanged() {
-        let text = DEPLOYMENT.replace(", quorate.io/inject: \"true\"", "");
-        let injection = run(&text);
-        assert_eq!(injection.text, text);
-        assert_eq!(
-            diagnostics(&injection.notes),
-            "web.yaml:9:9: Deployment web: not injected: the pod, or the template of a workload, needs the label \
-             quorate.io/inject: \"true\"\n"
-        );
-        let text = text.replace("        quorate.io/config: web\n", "        x: y\n");
-        assert!(run(&text).notes.is_empty());
-        let text = text.replace(
+    fn the_annotation_is_enough_unless_the_label_declines() {
+        let unlabelled = DEPLOYMENT.replace(", quorate.io/inject: \"true\"", "");
+        assert_eq!(run(&unlabelled).text, run(DEPLOYMENT).text);
+        let declined = DEPLOYMENT.replace("\"true\"", "\"false\"");
+        let unannotated = unlabelled.replace("quorate.io/config: web", "x: y");
+        for text in [&declined, &unannotated] {
+            let injection = run(text);
+            assert!(injection.text == *text && injection.notes.is_empty());
+        }
+        let misplaced = unannotated.replace(
             "{name: web}   #",
-            "{name: web, labels: {quorate.io/inject: \"true\"}} #",
+            "{name: web, annotations: {quorate.io/config: web}} #",
         );
-        assert!(
-            diagnostics(&run(&text).notes)
-                .starts_with("web.yaml:3:32: Deployment web: not injected")
+        assert_eq!(
+            diagnostics(&run(&misplaced).notes),
+            "web.yaml:3:37: Deployment web: not injected: quorate.io/config belongs in the pod template\n"
         );
     }
 

@@ -222,7 +222,7 @@ fn without_readers(config: &DistributedConfig) -> Option<String> {
         _ => return None,
     };
     Some(format!(
-        "{nobody}. If pods should, check that they have the label quorate.io/inject and the annotation quorate.io/config: a chart may have ignored podLabels and podAnnotations"
+        "{nobody}. If pods should, check that they have the annotation quorate.io/config: a chart may have ignored podAnnotations"
     ))
 }
 

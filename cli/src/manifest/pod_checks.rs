@@ -24,9 +24,6 @@ use super::{
 };
 use crate::format::some_of;
 
-/// The label that lets a namespace's pods ask for the sidecar by their annotation alone.
-const NAMESPACE_LABEL: &str = "quorate.io/injection";
-
 /// What the checks have found.
 #[derive(Debug, Default)]
 pub struct PodFindings {
@@ -131,18 +128,7 @@ impl Checker<'_> {
     fn admission(&self, template: &Template<'_>, found: &mut PodFindings) {
         let mut pod = template.pod.clone();
         let label = &template.pod["metadata"]["labels"][LABEL];
-        if label.is_null() && template.annotation(CONFIGS).is_string() {
-            if template.sidecar().is_some() {
-                return;
-            }
-            if !self.has_labelled_namespace(template.owner) {
-                let reason = format!(
-                    "the pods get no sidecar without the label {LABEL}: \"true\", unless their namespace has the label {NAMESPACE_LABEL}: enabled"
-                );
-                found.warnings.push(template.at_annotation(CONFIGS, reason));
-            }
-            pod["metadata"]["labels"] = serde_json::json!({LABEL: "true"});
-        } else if label.is_boolean() {
+        if label.is_boolean() {
             let reason = format!("the label {LABEL} must be a string: put its value in quotes");
             let at_label = template.finding(&["metadata", "labels", LABEL], reason);
             found.problems.push(at_label);
@@ -165,15 +151,6 @@ impl Checker<'_> {
                     .push(template.at_annotation(&annotation, reason));
             }
         }
-    }
-
-    fn has_labelled_namespace(&self, owner: &Foreign) -> bool {
-        let own = owner.text(&["metadata", "namespace"]);
-        self.manifests.others.iter().any(|other| {
-            other.text(&["kind"]) == "Namespace"
-                && (own.is_empty() || other.text(&["metadata", "name"]) == own)
-                && other.text(&["metadata", "labels", NAMESPACE_LABEL]) == "enabled"
-        })
     }
 
     /// The names of configs that the files do not have, as a prefix of kustomize leaves them.

@@ -140,7 +140,7 @@ pub enum Command {
     Lint(LintArgs),
     /// Stand in for the sidecar, with the configs, counters and queues in manifests.
     Dev(DevArgs),
-    /// Add the sidecar to labelled pods in manifests, like the chart's admission policy.
+    /// Add the sidecar to annotated pods in manifests, like the chart's admission policy.
     Inject(InjectArgs),
     /// Run a command under a lock, and inspect locks.
     #[command(subcommand)]

@@ -39,7 +39,7 @@ spec:
   selector: {matchLabels: {app: orders}}
   template:
     metadata:
-      labels: {app: orders, quorate.io/inject: "true"}
+      labels: {app: orders}
       annotations:
         quorate.io/config: orders         # the files, in /etc/quorate/orders
         quorate.io/api: unix              # the socket for the Python client

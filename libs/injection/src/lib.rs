@@ -27,13 +27,15 @@ pub mod sidecar;
 mod startup;
 mod volumes;
 mod warnings;
+pub mod wish;
 pub mod workload;
 
 pub use annotations::protection_settings;
 pub use parameters::Parameters;
 pub use request::{InjectionProblem, LABEL, Request};
 
-use serde_json::{Value, json};
+use serde_json::Value;
+use wish::is_requested;
 
 /// The result for one pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +44,7 @@ pub enum InjectOutcome {
     Injected,
     /// The pod had a sidecar already, and is unchanged.
     AlreadyInjected,
-    /// The pod lacks the label that requests a sidecar, and is unchanged.
+    /// The pod does not ask for a sidecar, and is unchanged.
     NotRequested,
 }
 
@@ -94,35 +96,9 @@ pub fn patch(pod: &Value, parameters: &Parameters) -> Result<Vec<Value>, Vec<Inj
     if request.is_injected() {
         return Ok(Vec::new());
     }
-    Ok(sidecar::patch(&request, parameters))
-}
-
-/// Like [`patch`], for a namespace with the label `quorate.io/injection: enabled`. There, an
-/// annotation is enough, and the patch adds the pod's label too.
-///
-/// # Errors
-/// As for [`inject`].
-pub fn patch_annotated(
-    pod: &Value,
-    parameters: &Parameters,
-) -> Result<Vec<Value>, Vec<InjectionProblem>> {
-    let metadata = &pod["metadata"];
-    let asks = ["quorate.io/config", "quorate.io/api"]
-        .iter()
-        .any(|name| !metadata["annotations"][*name].is_null());
-    let mut labels = metadata["labels"].as_object().cloned().unwrap_or_default();
-    if !asks || labels.insert(LABEL.to_owned(), "true".into()).is_some() {
-        return Ok(Vec::new());
-    }
-    let mut labelled = pod.clone();
-    labelled["metadata"]["labels"] = labels.clone().into();
-    let mut operations = patch(&labelled, parameters)?;
-    operations.push(json!({"op": "add", "path": "/metadata/labels", "value": labels}));
+    let mut operations = sidecar::patch(&request, parameters);
+    operations.extend(wish::label_patch(pod));
     Ok(operations)
-}
-
-fn is_requested(pod: &Value) -> bool {
-    pod["metadata"]["labels"][LABEL] == "true"
 }
 
 /// Returns what the user should know about a pod that got its sidecar.

@@ -76,7 +76,7 @@ pub(super) fn problems(request: &Request<'_>) -> Vec<InjectionProblem> {
         ),
         is_windows(request.spec).then(|| {
             InjectionProblem::of_spec(
-                "pods on Windows are not supported: remove the label quorate.io/inject, and mount \
+                "pods on Windows are not supported: set the label quorate.io/inject to false, and mount \
                  the published Secret CONFIG.quorate as a volume",
             )
         }),

@@ -2,7 +2,10 @@
 
 use serde_json::Value;
 
-use super::request::{LABEL, list};
+use super::{
+    request::{LABEL, list},
+    wish::ANNOTATIONS,
+};
 
 /// Fields whose labels ask for no sidecar.
 const IGNORED: [&str; 4] = ["status", "selector", "matchLabels", "volumeClaimTemplates"];
@@ -12,8 +15,8 @@ const IGNORED: [&str; 4] = ["status", "selector", "matchLabels", "volumeClaimTem
 pub struct Places {
     /// The pods and pod templates.
     pub pods: Vec<Vec<String>>,
-    /// The labels that ask for a sidecar where no pod template is. A controller builds such pods
-    /// from fields of its own.
+    /// The labels and annotations that ask for a sidecar where no pod template is. A controller
+    /// builds such pods from fields of its own.
     pub unsupported: Vec<Vec<String>>,
 }
 
@@ -62,11 +65,27 @@ impl Places {
             self.search(item, &below(path, &index.to_string()));
         }
         for (key, field) in value.as_object().into_iter().flatten() {
-            if key != "metadata" && !IGNORED.contains(&key.as_str()) {
+            if let Some(name) = annotation_in_field(value, key) {
+                self.unsupported.push(below(&below(path, key), name));
+            } else if key != "metadata" && !IGNORED.contains(&key.as_str()) {
                 self.search(field, &below(path, key));
             }
         }
     }
+}
+
+/// Returns the annotation in a field such as `podAnnotations` that asks for a sidecar, unless the
+/// label decides in the field beside it, such as `podLabels`.
+fn annotation_in_field(holder: &Value, key: &str) -> Option<&'static str> {
+    let labels = match key {
+        "annotations" => "labels".to_owned(),
+        _ => format!("{}Labels", key.strip_suffix("Annotations")?),
+    };
+    if !holder[&labels][LABEL].is_null() {
+        return None;
+    }
+    let is_set = |name: &&str| holder[key][*name].is_string();
+    ANNOTATIONS.into_iter().find(is_set)
 }
 
 fn below(path: &[String], token: &str) -> Vec<String> {
@@ -148,6 +167,19 @@ mod tests {
             ),
         ] {
             assert_eq!(places(kind, fields)[1], format!("{expected}.{LABEL}"));
+        }
+    }
+
+    #[test]
+    fn annotations_without_a_template_are_unsupported_unless_a_label_decides() {
+        for (labels, expected) in [
+            ("{}", ".spec.podAnnotations.quorate.io/config"),
+            ("LABELS", ".spec.podLabels.quorate.io/inject"),
+            ("{quorate.io/inject: 'false'}", ""),
+        ] {
+            let fields =
+                format!("spec: {{podAnnotations: {{quorate.io/config: a}}, podLabels: {labels}}}");
+            assert_eq!(places("Kafka", &fields)[1], expected);
         }
     }
 

@@ -26,7 +26,6 @@ use axum::{
 };
 use http::StatusCode;
 use kube::Client;
-use quorate_crds::WorkloadKind;
 use quorate_http_server::{MAX_BODY_BYTES, Server, Socket};
 use quorate_injection::Parameters;
 use quorate_judge::Key;
@@ -39,10 +38,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use self::{
-    review::{review_annotated, review_neighbours},
-    rotation::Rotation,
-};
+use self::{review::review_neighbours, rotation::Rotation};
 use crate::Operator;
 
 pub use review::review;
@@ -89,13 +85,17 @@ impl Webhook {
         let listener = TcpListener::bind(listen)
             .await
             .with_context(|| format!("--webhook-listen {listen}: cannot listen there"))?;
+        let installation = warnings::Installation {
+            namespace: objects.namespace.clone(),
+            protected: operator.store.protections.kinds.to_vec(),
+        };
         let rotation = Arc::new(Rotation::new(objects, &operator.health));
         let tls = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_cert_resolver(rotation.clone());
         let tls = TlsAcceptor::from(Arc::new(tls));
-        let mut routes = routes(parameters, &operator.store.protections.kinds)
+        let mut routes = routes(parameters, installation)
             .merge(current_status::routes(Arc::clone(operator), client.clone()));
         if operator.store.protections.is_enabled {
             routes = routes.merge(protection::routes(Arc::clone(operator), client.clone()));
@@ -126,26 +126,24 @@ struct Reviewer {
     waiting_bytes: Semaphore,
 }
 
-fn routes(parameters: Parameters, protected: &[WorkloadKind]) -> Router {
-    let protected = Arc::<[WorkloadKind]>::from(protected);
-    let warn =
-        move |body: &[u8], parameters: &Parameters| warnings::review(body, parameters, &protected);
+fn routes(parameters: Parameters, installation: warnings::Installation) -> Router {
+    let installation = Arc::new(installation);
+    let warn = move |body: &[u8], parameters: &Parameters| {
+        warnings::review(body, parameters, &installation)
+    };
     Router::new()
         .route(
             "/warn",
             post(async move |state, body| inject(warn, state, body).await),
         )
         .route(
-            "/warn-unlabelled",
-            post(async |state, body| inject(warnings::review_unlabelled, state, body).await),
-        )
-        .route(
             "/inject",
             post(async |state, body| inject(review, state, body).await),
         )
+        // In an upgrade, the replicas of two releases serve the same webhooks, so paths must stay.
         .route(
             "/inject-annotated",
-            post(async |state, body| inject(review_annotated, state, body).await),
+            post(async |state, body| inject(review, state, body).await),
         )
         .route(
             "/neighbours",
@@ -213,7 +211,9 @@ mod tests {
             (Body::from(r#"{"request": {"uid": "1"}}"#), 200),
         ] {
             let request = http::Request::post("/inject").body(body).unwrap();
-            let response = routes(Parameters::default(), &[]).oneshot(request).await;
+            let response = routes(Parameters::default(), warnings::Installation::default())
+                .oneshot(request)
+                .await;
             assert_eq!(response.unwrap().status(), status);
         }
     }

@@ -7,7 +7,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use http::StatusCode;
 use quorate_client::Scanner;
 use quorate_injection::{
-    InjectionProblem, Parameters,
+    Parameters,
     request::{PREFIX, list},
 };
 use serde_json::{Value, json};
@@ -22,20 +22,17 @@ const MAX_ANNOTATION_KIB: usize = 16;
 const MAX_PATCH_KIB: usize = 128;
 const MAX_MESSAGE_BYTES: usize = 16 << 10;
 
-/// Decides on a pod: the operations that add its sidecar, or its problems.
-type Injector = fn(&Value, &Parameters) -> Result<Vec<Value>, Vec<InjectionProblem>>;
-
 /// Returns the review that admits the request's pod with its sidecar, or rejects it.
 ///
 /// # Errors
 /// The body is too large, or no review.
 pub fn review(body: &[u8], parameters: &Parameters) -> Result<Value, StatusCode> {
-    review_by(quorate_injection::patch, body, parameters)
-}
-
-/// Like [`review`], for the pods of a namespace in which they need no label.
-pub fn review_annotated(body: &[u8], parameters: &Parameters) -> Result<Value, StatusCode> {
-    review_by(quorate_injection::patch_annotated, body, parameters)
+    let (request, uid) = parse(body)?;
+    let response = admit(&request["object"], parameters).unwrap_or_else(|message| {
+        let message = &message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)];
+        json!({"allowed": false, "status": {"code": 400, "message": message}})
+    });
+    Ok(answer(&uid, response))
 }
 
 /// Returns the review that fits the sidecar of a pod among the containers of other injectors. It
@@ -48,15 +45,6 @@ pub fn review_neighbours(body: &[u8], _: &Parameters) -> Result<Value, StatusCod
         response["patchType"] = "JSONPatch".into();
         response["patch"] = STANDARD.encode(Value::from(operations).to_string()).into();
     }
-    Ok(answer(&uid, response))
-}
-
-fn review_by(inject: Injector, body: &[u8], parameters: &Parameters) -> Result<Value, StatusCode> {
-    let (request, uid) = parse(body)?;
-    let response = admit(inject, &request["object"], parameters).unwrap_or_else(|message| {
-        let message = &message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)];
-        json!({"allowed": false, "status": {"code": 400, "message": message}})
-    });
     Ok(answer(&uid, response))
 }
 
@@ -91,9 +79,9 @@ fn weight(body: &[u8]) -> usize {
     scanner.weight
 }
 
-fn admit(inject: Injector, pod: &Value, parameters: &Parameters) -> Result<Value, String> {
+fn admit(pod: &Value, parameters: &Parameters) -> Result<Value, String> {
     check_size(pod)?;
-    let operations = inject(pod, parameters).map_err(|problems| {
+    let operations = quorate_injection::patch(pod, parameters).map_err(|problems| {
         let texts: Vec<String> = problems.iter().map(ToString::to_string).collect();
         texts.join("; ")
     })?;

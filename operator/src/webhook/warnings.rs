@@ -6,7 +6,7 @@
 
 use http::StatusCode;
 use quorate_crds::{Rollout, WorkloadKind, names::PROTECT};
-use quorate_injection::{LABEL, Parameters};
+use quorate_injection::{LABEL, Parameters, wish};
 use quorate_judge::status::short_deadline;
 use quorate_protection::{Level, Settings, pacing};
 use serde_json::{Value, json};
@@ -17,33 +17,37 @@ const CHECK_COMMAND: &str = "quorate.io/check-command";
 
 const MAX_PROBLEMS: usize = 10;
 
-/// Returns the review that admits the request's object, with its warnings. `protected` are the
-/// kinds that the operator protects.
+/// What the warnings depend on, besides the defaults of sidecars.
+#[derive(Default)]
+pub struct Installation {
+    /// The operator's own namespace.
+    pub namespace: String,
+    /// The kinds that the operator protects.
+    pub protected: Vec<WorkloadKind>,
+}
+
+/// Returns the review that admits the request's object, with its warnings.
 pub fn review(
     body: &[u8],
     parameters: &Parameters,
-    protected: &[WorkloadKind],
+    installation: &Installation,
 ) -> Result<Value, StatusCode> {
     let (request, uid) = parse(body)?;
     let [new, old] = [&request["object"], &request["oldObject"]];
+    let (namespace, protected) = (&request["namespace"], &installation.protected);
+    let needs_label = namespace == "kube-system" || *namespace == installation.namespace;
     let mut warnings = of_protection(new, protected);
-    warnings.extend(of_injection(pod_of(new), parameters));
+    if needs_label && let Some(name) = wish::asking_annotation(pod_of(new)) {
+        warnings.push(format!(
+            "{name} has no effect, because pods in this namespace also need the label \
+             {LABEL}: \"true\""
+        ));
+    } else {
+        warnings.extend(of_injection(pod_of(new), parameters));
+    }
     warnings.extend(of_canary(new).filter(|_| protected.contains(&WorkloadKind::Deployment)));
     warnings.extend(of_new_check(new, old));
     Ok(answer(&uid, json!({"allowed": true, "warnings": warnings})))
-}
-
-/// Returns the review for a workload whose pods name a config and will get no sidecar. The
-/// webhook's selectors find these, since a request lacks the labels of its namespace.
-pub fn review_unlabelled(body: &[u8], _: &Parameters) -> Result<Value, StatusCode> {
-    let warning = "quorate.io/config has no effect, because the pods lack the label \
-                   quorate.io/inject: \"true\". Add it, or give the namespace the label \
-                   quorate.io/injection: enabled";
-    let (_, uid) = parse(body)?;
-    Ok(answer(
-        &uid,
-        json!({"allowed": true, "warnings": [warning]}),
-    ))
 }
 
 /// The pod template of a workload. Any other object stands for itself.
@@ -113,12 +117,7 @@ fn of_canary(workload: &Value) -> Option<String> {
 }
 
 fn of_injection(pod: &Value, parameters: &Parameters) -> Vec<String> {
-    let asks = ["quorate.io/config", "quorate.io/api"]
-        .into_iter()
-        .any(|name| annotation(pod, name).is_some());
-    let label = pod["metadata"]["labels"][LABEL].as_str();
-    let wants_sidecar = label.map_or(asks, |label| label == "true");
-    if !wants_sidecar || pod["kind"] == "Namespace" || check_size(pod).is_err() {
+    if !wish::is_requested(pod) || pod["kind"] == "Namespace" || check_size(pod).is_err() {
         return Vec::new();
     }
     // Otherwise only the events of a ReplicaSet would say so.
@@ -157,7 +156,11 @@ mod tests {
 
     fn warnings(object: &Value, protected: &[WorkloadKind]) -> String {
         let body = json!({"request": {"uid": "1", "object": object}}).to_string();
-        let review = review(body.as_bytes(), &Parameters::default(), protected).unwrap();
+        let installation = Installation {
+            namespace: "quorate-system".into(),
+            protected: protected.to_vec(),
+        };
+        let review = review(body.as_bytes(), &Parameters::default(), &installation).unwrap();
         assert_eq!(review["response"]["allowed"], true);
         review["response"]["warnings"].to_string()
     }
@@ -198,7 +201,8 @@ mod tests {
     fn a_pod_is_judged_without_its_sidecar() {
         let fixed = json!({"limits": {"cpu": "100m", "memory": "64Mi"}});
         let mut pod = json!({
-            "kind": "Pod", "metadata": {"annotations": {"quorate.io/config": "web"}},
+            "kind": "Pod",
+            "metadata": {"labels": {LABEL: "true"}, "annotations": {"quorate.io/config": "web"}},
             "spec": {"initContainers": [{"name": "quorate-sidecar"}],
                      "containers": [{"name": "app", "resources": fixed}]},
         });
@@ -234,11 +238,32 @@ mod tests {
     }
 
     #[test]
+    fn the_label_is_missed_only_in_two_namespaces() {
+        let pod = json!({"metadata": {"annotations": {"quorate.io/config": "web"}},
+            "spec": {"containers": [{"name": "app"}]}});
+        let installation = Installation {
+            namespace: "own".into(),
+            protected: Vec::new(),
+        };
+        for (namespace, is_warned) in [("kube-system", true), ("own", true), ("shop", false)] {
+            let body = json!({"request": {"uid": "1", "namespace": namespace, "object": pod}});
+            let found = review(
+                body.to_string().as_bytes(),
+                &Parameters::default(),
+                &installation,
+            );
+            let found = found.unwrap().to_string();
+            assert_eq!(found.contains("need the label"), is_warned, "{found}");
+        }
+    }
+
+    #[test]
     fn objects_of_any_shape_are_admitted() {
         let metadata = json!({"annotations": {"quorate.io/config": "web"}});
         for spec in [json!(1), json!({"template": "x"}), json!({"containers": 1})] {
             let object = json!({"metadata": metadata, "spec": spec});
-            assert_eq!(warnings(&object, &[]), "[]");
+            let found = warnings(&object, &[]);
+            assert!(found.contains("the pod's spec cannot be read"), "{found}");
         }
     }
 }

@@ -136,7 +136,7 @@ class Sidecar:
             link.close()
             raise Unavailable(
                 f"the sidecar at {self._address} cannot be reached ({error}): "
-                "check that the pod was created with the label quorate.io/inject=true and "
+                "check that the pod was created with "
                 f"the annotation quorate.io/api=unix, or that QUORATE_URL is right; {advice}",
                 "unavailable",
             ) from error

@@ -102,11 +102,13 @@ pub async fn on(options: Options) -> Result<Cluster> {
 /// # Errors
 /// When a new pod gets no sidecar in time.
 pub async fn until_it_injects(cluster: &Cluster) -> Result<()> {
-    let labels = json!({"quorate.io/inject": "true"});
-    let probe = pod(
-        &json!({"name": "probe", "labels": labels, "annotations": {"quorate.io/config": "web"}}),
-    );
-    until_admission_adds(cluster, &probe, "quorate-sidecar").await
+    for labels in [json!({}), json!({"quorate.io/inject": "true"})] {
+        let probe = pod(
+            &json!({"name": "probe", "labels": labels, "annotations": {"quorate.io/config": "web"}}),
+        );
+        until_admission_adds(cluster, &probe, "quorate-sidecar").await?;
+    }
+    Ok(())
 }
 
 /// Waits until the operator's webhook stamps workloads. It fails open, so nothing else shows that

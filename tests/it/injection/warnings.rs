@@ -102,16 +102,18 @@ pub fn risky_takeovers_get_warnings(cluster: &Cluster, source: Source) {
     assert!(apply(labelled(), "two", "Recreate").contains("ends the old pods first"));
     assert_eq!(apply(labelled(), "one", "RollingUpdate"), "");
     assert_eq!(apply(labelled(), "two", "RollingUpdate"), "");
-    let unlabelled = apply(json!({"app": "risky"}), "two", "Recreate");
-    assert!(unlabelled.contains("has no effect"), "{unlabelled}");
-    assert!(!unlabelled.contains("ends the old pods"), "{unlabelled}");
+    // The command has not changed, and the pods need no label.
+    assert_eq!(apply(json!({"app": "risky"}), "two", "Recreate"), "");
 }
 
-pub fn label_and_config_must_come_together(cluster: &Cluster, source: Source) {
-    for (label, annotation, expected) in [
-        ("quorate.io/inject", "other", "config is missing"),
-        ("other", "quorate.io/config", "lack the label"),
-        ("quorate.io/inject", "quorate.io/api", ""),
+pub fn pods_that_will_lack_a_sidecar_are_warned_of(cluster: &Cluster, source: Source) {
+    let (inject, config) = ("quorate.io/inject", "quorate.io/config");
+    for (namespace, label, annotation, expected) in [
+        (SERVED, inject, "other", "config is missing"),
+        (SERVED, "other", config, ""),
+        (SERVED, inject, "quorate.io/api", ""),
+        ("kube-system", "other", config, "also need the label"),
+        ("kube-system", inject, config, ""),
     ] {
         let template = |restart: &str| {
             json!({
@@ -132,7 +134,7 @@ pub fn label_and_config_must_come_together(cluster: &Cluster, source: Source) {
                 "metadata": {"name": "half"}, "spec": spec});
             let mut kubectl = Command::new(cluster.kubectl_path());
             kubectl.arg("--kubeconfig").arg(cluster.kubeconfig(0));
-            kubectl.args(["create", "-n", SERVED, "--dry-run=server", "-f", "-"]);
+            kubectl.args(["create", "-n", namespace, "--dry-run=server", "-f", "-"]);
             let found = warnings(&mut kubectl, &workload.to_string(), source).concat();
             assert!(found.contains(expected), "{kind}: {found}");
             assert_eq!(found.is_empty(), expected.is_empty(), "{kind}: {found}");

@@ -15,11 +15,11 @@ use quorate_harness::{
     wait::wait_for,
 };
 use serde_json::{Value, json};
-use tokio::sync::Mutex;
+use tokio::{net::TcpListener, sync::Mutex};
 
 use super::{
     SERVED, UNSERVED, has_sidecar, large_pod,
-    namespaces::{ENABLED, annotated},
+    namespaces::annotated,
     pod, table, text,
     warnings::{self, Source},
 };
@@ -62,13 +62,14 @@ async fn install() -> Cluster {
             &format!("create serviceaccount default -n {namespace}"),
         );
     }
+    kubectl(&cluster, "create serviceaccount default -n kube-system");
     // On older versions, the chart has to choose the webhook by itself.
     let kinds = kubectl(&cluster, "get --raw /apis/admissionregistration.k8s.io/v1");
     let has_policies = kinds.contains("MutatingAdmissionPolicy");
     let mode = if has_policies { "webhook" } else { "auto" };
     let port = ports::reserve(1).unwrap()[0];
     let values = format!(
-        "--set=operator.namespaces={{{SERVED}}},injection.mode={mode},injection.webhook.port={port}"
+        "--set=operator.namespaces={{{SERVED},kube-system}},injection.mode={mode},injection.webhook.port={port}"
     );
     helm(&cluster, "install", &[&values]);
     // The operator is a process here. tests/pods has the Service as it is.
@@ -109,8 +110,8 @@ async fn replica(cluster: &Cluster, is_called: bool) -> Program {
     operator
 }
 
-/// Returns the spec of a pod as the API server would create it, or the error. Unlike kubectl, this
-/// lets an older version drop the fields that it does not know.
+/// Returns the labels and the spec of a pod as the API server would create it, or the error. Unlike
+/// kubectl, this lets an older version drop the fields that it does not know.
 async fn create(cluster: &Cluster, namespace: &str, manifest: &str) -> Result<Value, String> {
     let request = http::Request::post(format!("/api/v1/namespaces/{namespace}/pods?dryRun=All"))
         .header("content-type", "application/yaml")
@@ -120,7 +121,7 @@ async fn create(cluster: &Cluster, namespace: &str, manifest: &str) -> Result<Va
         Err(kube::Error::Api(status)) => return Err(status.message),
         other => other.unwrap(),
     };
-    let mut spec = json!({"spec": pod["spec"]}).to_string();
+    let mut spec = json!({"labels": pod["metadata"]["labels"], "spec": pod["spec"]}).to_string();
     // The name of the token's volume is random.
     if let Some(start) = spec.find("kube-api-access-") {
         spec = spec.replace(&spec[start..][.."kube-api-access-12345".len()], "token");
@@ -180,7 +181,11 @@ async fn the_webhook_injects_as_the_table_says() {
             }
             other => other.unwrap(),
         };
-        assert_eq!(has_sidecar(&by_nobody), name == "injected", "{name}");
+        assert_eq!(
+            has_sidecar(&by_nobody),
+            name.starts_with("injected"),
+            "{name}"
+        );
         // Versions before 1.34 drop the resources of a pod.
         if name.starts_with("pod-resources") && by_nobody["spec"]["resources"].is_null() {
             continue;
@@ -214,66 +219,88 @@ async fn the_webhook_injects_as_the_table_says() {
     warnings::until_the_webhook_warns(&cluster).await;
     warnings::admission_and_plugin_warn_alike(&cluster, Source::Webhook);
     warnings::risky_takeovers_get_warnings(&cluster, Source::Webhook);
-    warnings::label_and_config_must_come_together(&cluster, Source::Webhook);
+    warnings::pods_that_will_lack_a_sidecar_are_warned_of(&cluster, Source::Webhook);
+}
+
+/// A webhook that fails open could still delay a pod, so this listens in the operator's place. The
+/// release has the webhooks of protection too.
+async fn only_pods_that_ask_call_the_operator(cluster: &Cluster, asks: &str) {
+    let service = cluster.get("service", SYSTEM, NAME);
+    let address = format!("127.0.0.1:{}", service["spec"]["ports"][0]["port"]);
+    let listener = TcpListener::bind(address).await.unwrap();
+    let calls = async |namespace: &str, manifest: &str| {
+        tokio::select! {
+            _ = listener.accept() => true,
+            created = create(cluster, namespace, manifest) => {
+                created.unwrap();
+                false
+            }
+        }
+    };
+    assert!(!calls(SERVED, &annotated(&[])).await);
+    assert!(!calls(SERVED, &annotated(&[("port", "80")])).await);
+    assert!(calls(SERVED, asks).await);
+    drop(listener);
+    let refused = create(cluster, SERVED, asks).await.unwrap_err();
+    assert!(refused.contains("failed calling"), "{refused}");
+    create(cluster, "kube-system", asks).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_the_webhook_only_labelled_pods_fail() {
+async fn without_the_webhook_only_pods_that_ask_fail() {
     let cluster = cluster().await;
-    let check = || {
+    let check = |namespace: &str| {
         let mut plugin = Command::new(path_of("kubectl-quorate").unwrap());
         plugin
-            .args(["check", "-n", SERVED])
+            .args(["check", "-n", namespace])
             .env("KUBECONFIG", cluster.kubeconfig(0));
         text(&plugin.output().unwrap().stdout)
     };
     until_rejected(&cluster, "failed calling webhook").await;
     assert!(
-        check().contains("must reach a ready operator"),
+        check(SERVED).contains("must reach a ready operator"),
         "{}",
-        check()
+        check(SERVED)
     );
-    let unlabelled = labelled().replace("quorate.io/inject", "app");
-    for manifest in [unlabelled, super::plugin(&labelled(), &[]).unwrap()] {
-        create(&cluster, SERVED, &manifest).await.unwrap();
-    }
-
+    let injected = super::plugin(&labelled(), &[]).unwrap();
+    create(&cluster, SERVED, &injected).await.unwrap();
     let asks = annotated(&[("config", "web")]);
-    let until_answer = async |is_so: &dyn Fn(&Result<Value, String>) -> bool| {
-        let answered = wait_for("the answer for an annotated pod", || async {
-            let answer = create(&cluster, SERVED, &asks).await;
-            is_so(&answer).then_some(()).ok_or(format!("{answer:?}"))
-        });
-        answered.await.unwrap();
-    };
-    kubectl(&cluster, &format!("label namespace {SERVED} {ENABLED}"));
-    until_answer(&|answer| {
-        answer
-            .as_ref()
-            .is_err_and(|why| why.contains("failed calling"))
-    })
-    .await;
-    create(&cluster, SERVED, &annotated(&[])).await.unwrap();
+    only_pods_that_ask_call_the_operator(&cluster, &asks).await;
 
     let _operator = replica(&cluster, true).await;
     until_injected(&cluster).await;
-    assert_eq!(create(&cluster, SERVED, &asks).await, probe(&cluster).await);
-    kubectl(
-        &cluster,
-        &format!("label namespace {SERVED} quorate.io/injection-"),
+    let admitted = create(&cluster, SERVED, &asks).await.unwrap();
+    assert_eq!(admitted["labels"]["quorate.io/inject"], "true");
+    assert_eq!(admitted, probe(&cluster).await.unwrap());
+    let exempt = create(&cluster, "kube-system", &asks).await.unwrap();
+    assert!(!has_sidecar(&exempt));
+    let in_kube_system = check("kube-system");
+    assert!(
+        in_kube_system.contains("only with the label"),
+        "{in_kube_system}"
     );
-    until_answer(&|answer| answer.as_ref().is_ok_and(|pod| !has_sidecar(pod))).await;
     kubectl(&cluster, &format!("delete {CONFIGURATION}"));
     until_rejected(&cluster, "but no sidecar").await;
+    let missed = create(&cluster, SERVED, &asks).await.unwrap_err();
+    assert!(missed.contains("but it got no sidecar"), "{missed}");
+    create(&cluster, SERVED, &annotated(&[])).await.unwrap();
     kubectl(
         &cluster,
         &format!("delete validatingadmissionpolicy {NAME}"),
     );
-    assert!(check().contains("not installed: webhook"), "{}", check());
+    assert!(
+        check(SERVED).contains("not installed: webhook"),
+        "{}",
+        check(SERVED)
+    );
     // The new configuration has no caBundle, and the running operator writes it.
     helm(&cluster, "upgrade", &["--reuse-values"]);
     until_injected(&cluster).await;
-    assert!(check().contains("gets the sidecar"), "{}", check());
+    assert!(
+        check(SERVED).contains("gets the sidecar"),
+        "{}",
+        check(SERVED)
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -154,7 +154,8 @@ async fn a_release_gets_values_for_its_chart() {
     plugin(&env, &format!("{adopt} --apply")).says(0, "podAnnotations");
     let metadata = &template(&env)["metadata"];
     assert_eq!(values["podAnnotations"], metadata["annotations"]);
-    assert_eq!(values["podLabels"], json!({"quorate.io/inject": "true"}));
+    assert!(values["podLabels"].is_null(), "{printed}");
+    assert_eq!(metadata["labels"], json!({"app": "web"}));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -60,7 +60,7 @@ pub fn shell<'a>(cluster: &'a Cluster, namespace: &str) -> Shell<'a> {
 pub async fn install(cluster: &Cluster) {
     let commands = "helm install quorate charts/quorate --namespace quorate-system \
             --create-namespace --wait
-        until kubectl run test --image=none --labels=quorate.io/inject=true --dry-run=server \
+        until kubectl run test --image=none --dry-run=server \
             --annotations=quorate.io/config=test -o yaml | grep -c quorate-sidecar
         do sleep 1; done";
     shell(cluster, "default").run(commands).unwrap();

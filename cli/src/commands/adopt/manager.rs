@@ -55,7 +55,7 @@ impl Manager {
     }
 
     /// The pod metadata of an adopted template, as YAML with comments. Pins are the operator's.
-    pub fn metadata(&self, template: &Value, namespace: &str, places: &Places) -> String {
+    pub fn metadata(&self, template: &Value, places: &Places) -> String {
         let [labels, annotations] = ["labels", "annotations"].map(|field| {
             let all = template["metadata"][field]
                 .as_object()
@@ -65,25 +65,25 @@ impl Manager {
                 .map(|(key, value)| (key.clone(), value.clone()))
                 .collect::<Value>()
         });
-        let name = &self.name;
+        let (name, has_labels) = (&self.name, labels != json!({}));
         if !self.is_chart {
-            let metadata = json!({"metadata": {"labels": labels, "annotations": annotations}});
+            let mut metadata = json!({"metadata": {}});
+            if has_labels {
+                metadata["metadata"]["labels"] = labels;
+            }
+            metadata["metadata"]["annotations"] = annotations;
             let yaml = to_yaml(&metadata.into());
             return format!("# Add this to the pod template in the source of {name}.\n{yaml}");
         }
-        let mut values = Value::Null;
-        for ((key, place), value) in KEYS.iter().zip(places).zip([labels, annotations]) {
+        let (mut values, mut doubts) = (Value::Null, "");
+        let fields = KEYS.iter().zip(places).zip([labels, annotations]);
+        for ((key, place), value) in fields.filter(|(_, value)| *value != json!({})) {
+            if place.is_none() {
+                doubts = " The chart may nest these keys.";
+            }
             let path = place.clone().unwrap_or_else(|| vec![(*key).to_owned()]);
             *path.iter().fold(&mut values, |at, name| &mut at[name]) = value;
         }
-        let doubts = if places.iter().all(Option::is_some) {
-            String::new()
-        } else {
-            format!(
-                " The chart may nest these keys.\n\
-                 # If it has no podLabels: kubectl label namespace {namespace} quorate.io/injection=enabled"
-            )
-        };
         let yaml = to_yaml(&values.into());
         format!("# Add this to the chart's values in {name}.{doubts}\n{yaml}")
     }
@@ -140,7 +140,7 @@ mod tests {
         let printed = |metadata| -> Value {
             let text = manager(metadata)
                 .unwrap()
-                .metadata(&template, "shop", &Places::default());
+                .metadata(&template, &Places::default());
             serde_yaml::from_str(&text).unwrap()
         };
         let (labels, annotations) = (

@@ -13,7 +13,7 @@ use kube::{
     api::{ApiResource, DynamicObject, GroupVersionKind, PostParams},
 };
 use quorate_crds::{DistributedConfig, head::Bundle, names};
-use quorate_injection::{Parameters, denied_the_token};
+use quorate_injection::{LABEL, Parameters, denied_the_token};
 use quorate_resolve::{SourceRef, to_yaml};
 use serde_json::{Value, json};
 
@@ -135,6 +135,7 @@ async fn plan(cluster: &Cluster, options: &AdoptArgs) -> Result<Plan> {
         }));
         return Ok(plan);
     }
+    drop_needless_label(cluster, &mut plan, what.kind).await;
     access(cluster, &plan, options, has_secrets).await?;
     if let Some(text) = canary::note(&plan.config, &plan.workload.data, options.canary) {
         note(&text);
@@ -151,6 +152,25 @@ async fn plan(cluster: &Cluster, options: &AdoptArgs) -> Result<Plan> {
         note(&advice);
     }
     Ok(plan)
+}
+
+/// Leaves out the label that the plan would add, if a dry run shows that the pods get their sidecar
+/// without it. In `kube-system`, or for a user who may not create pods, the label stays.
+async fn drop_needless_label(cluster: &Cluster, plan: &mut Plan, kind: WorkloadKind) {
+    if !plan.before["metadata"]["labels"][LABEL].is_null() {
+        return;
+    }
+    let mut unlabelled = plan.after.clone();
+    if let Some(labels) = unlabelled["metadata"]["labels"].as_object_mut() {
+        labels.retain(|key, _| key != LABEL);
+    }
+    let pod = with_claims(unlabelled.clone(), &plan.workload.data);
+    if matches!(installation::injects(cluster, &pod).await, Ok(true))
+        && let Some(template) = plan.workload.data.pointer_mut(kind.template)
+    {
+        template.clone_from(&unlabelled);
+        plan.after = unlabelled;
+    }
 }
 
 /// Announces the access that the pods need, and warns if other pods could then read secret files.
@@ -215,7 +235,7 @@ async fn for_source(cluster: &Cluster, plan: &Plan, options: &AdoptArgs) -> Opti
         )
     });
     let places = release::places(cluster, &plan.workload).await;
-    Some(access.unwrap_or_default() + &manager.metadata(&plan.after, &cluster.namespace, &places))
+    Some(access.unwrap_or_default() + &manager.metadata(&plan.after, &places))
 }
 
 async fn apply(cluster: &Cluster, plan: &Plan, options: &AdoptArgs) -> Result<DynamicObject> {

@@ -10,6 +10,7 @@ use kube::{
 };
 use quorate_client::ApiError;
 use quorate_crds::names;
+use quorate_injection::LABEL;
 use serde_json::Value;
 
 use super::{Checked, Finding};
@@ -54,7 +55,10 @@ pub(super) fn is_left_out(operators: &[Operator], feature: &str) -> bool {
 }
 
 /// What an API server says if the chart's webhook does not respond.
-const UNREACHABLE: &str = r#"failed calling webhook "sidecar-injection.quorate.io""#;
+const UNREACHABLE: [&str; 2] = [
+    r#"failed calling webhook "sidecar-injection.quorate.io""#,
+    r#"failed calling webhook "namespace-injection.quorate.io""#,
+];
 
 /// The options of the operator that need further rights, and the policies that restrict these.
 const OF_OPTIONS: [(&str, &str); 4] = [
@@ -159,22 +163,42 @@ pub(super) fn pod_spec() -> Value {
     }}]})
 }
 
-/// Returns the sidecar that a labelled pod gets.
-pub(super) async fn sidecar(cluster: &Cluster) -> Result<Option<Value>, ApiError> {
-    let pod = serde_json::json!({
-        "metadata": {"labels": {quorate_injection::LABEL: "true"}, "annotations": {"quorate.io/config": "check"}},
-        "spec": pod_spec(),
-    });
-    injected_sidecar(cluster, &pod).await
+/// What the cluster does with a pod that asks for a sidecar.
+pub(super) struct Probe {
+    pub sidecar: Result<Option<Value>, ApiError>,
+    /// Whether the annotation alone has had no effect, as in `kube-system`.
+    needs_label: bool,
 }
 
-pub(super) fn injection(namespace: &str, sidecar: &Result<Option<Value>, ApiError>) -> Finding {
-    match sidecar {
-        Ok(Some(_)) => Finding::Ok(format!("a labelled pod in {namespace} gets the sidecar")),
-        Ok(None) => Finding::Warning(format!(
-            "a labelled pod in {namespace} gets no sidecar: see injection.mode and operator.namespaces, or use `kubectl quorate inject`"
+/// Creates an annotated pod in a dry run. If it gets no sidecar, the label is tried too.
+pub(super) async fn probe(cluster: &Cluster) -> Probe {
+    let mut pod = serde_json::json!({
+        "metadata": {"annotations": {"quorate.io/config": "check"}},
+        "spec": pod_spec(),
+    });
+    let mut sidecar = injected_sidecar(cluster, &pod).await;
+    let needs_label = matches!(sidecar, Ok(None));
+    if needs_label {
+        pod["metadata"]["labels"][LABEL] = "true".into();
+        sidecar = injected_sidecar(cluster, &pod).await;
+    }
+    Probe {
+        sidecar,
+        needs_label,
+    }
+}
+
+pub(super) fn injection(namespace: &str, probe: &Probe) -> Finding {
+    let is_unreachable = |error: &str| UNREACHABLE.iter().any(|text| error.contains(text));
+    match &probe.sidecar {
+        Ok(Some(_)) if probe.needs_label => Finding::Ok(format!(
+            "an annotated pod in {namespace} gets the sidecar only with the label {LABEL}: \"true\""
         )),
-        Err(error) if error.to_string().contains(UNREACHABLE) => Finding::Failed(format!(
+        Ok(Some(_)) => Finding::Ok(format!("an annotated pod in {namespace} gets the sidecar")),
+        Ok(None) => Finding::Warning(format!(
+            "an annotated pod in {namespace} gets no sidecar: see injection.mode and operator.namespaces, or use `kubectl quorate inject`"
+        )),
+        Err(error) if is_unreachable(&error.to_string()) => Finding::Failed(format!(
             "{error}: the API server must reach a ready operator on injection.webhook.port; check its pods, firewalls and networkPolicy.webhookFrom"
         )),
         Err(error) if error.to_string().contains("-injection") => {

@@ -137,20 +137,20 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: CheckArgs) -> Res
     report.add("your-rights", rights::of_user(cluster).await);
     report.add("policies", policies);
     report.add("heads", admission::heads(cluster).await);
-    let sidecar = admission::sidecar(cluster).await;
-    let injection = match sidecar {
+    let probe = admission::probe(cluster).await;
+    let injection = match probe.sidecar {
         Ok(None) if !has_sidecars => Finding::Ok("this installation has no sidecars".into()),
-        _ => admission::injection(&cluster.namespace, &sidecar),
+        _ => admission::injection(&cluster.namespace, &probe),
     };
     report.add("injection", explained(Ok(injection)));
-    if let Ok(Some(sidecar)) = &sidecar {
+    if let Ok(Some(sidecar)) = &probe.sidecar {
         report.add("pod-start", startup::check(cluster, sidecar).await);
     }
     report.add("your-clock", Ok(clock.finding()));
     report.add("node-clocks", clocks::of_nodes(cluster).await);
     if options.trial_pod {
         let skipped = |why: &str| Ok(Finding::Skipped(why.to_owned()));
-        let checked = match &sidecar {
+        let checked = match &probe.sidecar {
             _ if report.has_failed() => skipped("another check has failed"),
             Ok(Some(sidecar)) => {
                 let pod = (sidecar, architecture.as_deref());

@@ -135,10 +135,10 @@ fn what_admission_denies_is_a_problem() {
 }
 
 #[test]
-fn an_annotation_needs_one_of_the_two_labels() {
-    finds(&[NO_LABEL], "", &["the pods get no sidecar"]);
-    let namespace = "---\n{apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {quorate.io/injection: enabled}}}";
-    finds(&[NO_LABEL], namespace, &[]);
+fn an_annotation_needs_no_label() {
+    finds(&[NO_LABEL], "", &[]);
+    let invalid = (VOLUME, "quorate.io/check-http: x");
+    finds(&[NO_LABEL, invalid], "", &["check-http must be an address"]);
 }
 
 #[test]

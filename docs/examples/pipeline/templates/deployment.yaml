@@ -19,9 +19,6 @@ spec:
     metadata:
       labels:
         app: {{ .Release.Name }}
-        {{- if not .Values.plain }}
-        quorate.io/inject: "true"
-        {{- end }}
       annotations:
         {{- if .Values.plain }}
         checksum: {{ .Values.config | sha256sum | quote }}

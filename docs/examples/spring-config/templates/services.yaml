@@ -68,7 +68,6 @@ spec:
       labels:
         app: {{ $name }}
       {{- if $service.refresh }}
-        quorate.io/inject: "true"
       annotations:
         quorate.io/config: {{ $name }}
         quorate.io/notify-http: {{ $service.refresh }}

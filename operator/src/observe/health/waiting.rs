@@ -36,7 +36,7 @@ pub(super) fn can_wait(metadata: &ObjectMeta, spec: &PodSpec) -> bool {
     named_configs(metadata).count() == 1 && sidecars.any(|one| one.startup_probe.is_some())
 }
 
-/// Whether a pod asks for this config's files, but has no label that would bring it a sidecar.
+/// Whether a pod asks for this config's files, but has got neither a sidecar nor its label.
 pub(in crate::observe) fn lacks_label(pod: &PodObject, config: &str) -> bool {
     let metadata = &pod.metadata;
     let mut containers = pod
@@ -58,8 +58,14 @@ pub(in crate::observe) fn note_missing_label(pod: &mut Pod) {
     let health = &mut pod.health;
     let is_overdue = health.start.crashes > 0 || health.listed_at - health.created_at >= PATIENCE;
     health.code = None;
-    health.lacks_files = (is_overdue && !pod.ready && !pod.terminating)
-        .then(|| format!("add the label {LABEL}: \"true\" to its pod template").into());
+    health.lacks_files = (is_overdue && !pod.ready && !pod.terminating).then(|| {
+        format!(
+            "it got no sidecar. In kube-system and Quorate's own namespace, add the label \
+             {LABEL}: \"true\" to its pod template. Elsewhere, run `kubectl quorate check`, and \
+             replace the pod"
+        )
+        .into()
+    });
 }
 
 /// The configs that a pod asks for.

@@ -99,7 +99,7 @@ final class Sidecar {
       }
       throw new UnavailableException(
           ("the sidecar at %s cannot be reached (%s): check that the pod was created with the"
-                  + " label quorate.io/inject=true and the annotation quorate.io/api=unix, or that"
+                  + " annotation quorate.io/api=unix, or that"
                   + " QUORATE_URL is right; without a cluster, use kubectl quorate dev")
               .formatted(name, e),
           e);
