@@ -2,7 +2,7 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use quorate_crds::{
-    Account, DistributedConfig, DistributedConfigStatus, Phase, RestartState, WorkloadState,
+    DistributedConfig, DistributedConfigStatus, Phase, RestartState, WorkloadState,
 };
 use serde::Serialize;
 
@@ -51,13 +51,11 @@ impl ConfigOutcome {
     }
 
     /// Like [`Self::of`], but a config also fails while its applications do not work with the
-    /// published content or lack it, and while a pin holds a change that was written after it.
+    /// published content or lack it.
     #[must_use]
     pub fn with_applications(config: &DistributedConfig) -> Self {
         let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
-        let account = (config.status.as_ref()).and_then(|status| status.account.as_deref());
         match Self::of(config) {
-            Self::Ready if account.is_some_and(Account::has_change_behind_pin) => Self::Failed,
             Self::Ready if conditions.any(fails_applications) => Self::Failed,
             Self::Ready if is_starting_pods(config) => Self::InProgress,
             outcome => outcome,

@@ -23,7 +23,7 @@ pub const FIELD_MANAGER: &str = "kubectl-quorate";
 #[must_use]
 pub fn command_params() -> PatchParams {
     PatchParams {
-        field_manager: Some("quorate-plugin".into()),
+        field_manager: Some(quorate_crds::names::PLUGIN_MANAGER.into()),
         ..PatchParams::default()
     }
 }

@@ -4,7 +4,7 @@
 use kube::ResourceExt;
 use quorate_crds::{Account, DistributedConfig, WorkloadState, names};
 
-/// The revision that the last `undo` of a protected workload has named.
+/// The revision that the last `undo` has named.
 #[must_use]
 pub fn undone_revision(config: &DistributedConfig) -> Option<i64> {
     config

@@ -161,6 +161,19 @@ impl DistributedConfigSpec {
             || self.files_from.iter().any(|item| item.independent)
     }
 
+    /// Whether the new value of a source can pass a change that is stuck. That needs stored inputs,
+    /// which cannot cover the content of other clusters, or the layers of other configs.
+    #[must_use]
+    pub fn has_passing_source(&self) -> bool {
+        let reads_secret = self.layers.iter().any(|layer| layer.secret_ref.is_some())
+            || self.files.iter().any(|file| file.secret_key_ref.is_some())
+            || self.files_from.iter().any(|item| item.secret_ref.is_some());
+        let can_store_inputs = self.has_files()
+            && self.agreement.is_none()
+            && self.config_refs().all(|target| target.file.is_some());
+        self.has_independent_source() || (reads_secret && can_store_inputs)
+    }
+
     /// The references of its layers to other configs.
     pub fn config_refs(&self) -> impl Iterator<Item = &ConfigRef> {
         (self.layers.iter()).filter_map(|layer| layer.config_ref.as_ref())
@@ -295,8 +308,9 @@ pub struct Layer {
     pub config_ref: Option<ConfigRef>,
 
     /// Whether this source suits any content of the others, as a rotating password does. Its new
-    /// values then reach the pods while other changes are invalid, held, rolled back or behind a
-    /// pin.
+    /// values then pass a pin and any change that is stuck, and are offered again if pods refuse
+    /// them. Without this field, only a Secret passes a stuck change, unless both were written
+    /// together.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub independent: bool,
 }

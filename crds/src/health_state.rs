@@ -80,10 +80,20 @@ pub struct HealthState {
     /// The trial that the published revision has yet to pass.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub open_trial: Option<OpenTrial>,
-    /// What stays away from the pods of a config with an independent source, newest first.
+    /// What stays away from the pods of a config with stored inputs, newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rejected_parts: Vec<RejectedParts>,
-    /// The pin that such a config has carried out.
+    /// The digests of the values that were written together with an edit.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub written_with_edit: BTreeSet<String>,
+    /// Whether the pending change of a config with an independent source has new values, and no
+    /// independent one among them was rotated by itself.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub deploy_brings_values: bool,
+    /// The edit of a config that a person has rolled back.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub undone_edit: Option<Box<UndoneEdit>>,
+    /// The pin that a config with an independent source has carried out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pin: Option<Box<AppliedPin>>,
     /// The canary pods of a candidate that newer content has replaced, and when their step began.
@@ -158,11 +168,20 @@ pub struct OpenTrial {
 /// The inputs that a rollback is blamed on. No content that has all of them goes to the pods.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RejectedParts {
-    /// Salted digests: one for each independent source, or one for all other inputs.
+    /// Salted digests: one for each Secret or independent source, and one for all other inputs.
     pub parts: BTreeSet<String>,
-    /// For an edit, the digests of the new independent values that were tried together with it.
+    /// For an edit, the digests of the other new values that were tried together with it.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub beside: BTreeSet<String>,
+    /// The rollback.
+    pub rollback: RolledBack,
+}
+
+/// An edit that stays away from the pods while all its sources are unchanged.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UndoneEdit {
+    /// The digest of each of its sources, by a name such as `configmap/web`.
+    pub sources: BTreeMap<String, String>,
     /// The rollback.
     pub rollback: RolledBack,
 }

@@ -12,8 +12,8 @@ pub const CANDIDATE_TYPE: &str = "quorate.io/candidate";
 /// immutable.
 pub const AGREED_TYPE: &str = "quorate.io/agreed";
 
-/// Type of the Secret with the inputs of some content, immutable. Only configs with an independent
-/// source have one, and pods cannot read it.
+/// Type of the Secret with the inputs of some content, immutable. Only configs with a Secret or an
+/// independent source have one, and pods cannot read it.
 pub const INPUTS_TYPE: &str = "quorate.io/inputs";
 /// Value of [`LABEL_KIND`] on that Secret.
 pub const KIND_INPUTS: &str = "inputs";
@@ -135,9 +135,11 @@ pub const LAYOUT: &str = "quorate.io/layout";
 pub const SETTINGS: &str = "quorate.io/settings";
 /// Annotation of a Deployment whose release has failed: a digest of that pod template.
 pub const FAILED_TEMPLATE: &str = "quorate.io/failed-template";
-/// Annotation of a protected workload's config: `REVISION/HASH` of a change to take back, although
-/// it has passed its bake time.
+/// Annotation of a config: `REVISION/HASH` of a change to take back, although it has passed its
+/// bake time.
 pub const UNDO: &str = "quorate.io/undo";
+/// The field manager of the plugin's commands.
+pub const PLUGIN_MANAGER: &str = "quorate-plugin";
 /// Annotation of a Deployment with a canary: the fields of its strategy that are lowered meanwhile.
 pub const LOWERED: &str = "quorate.io/lowered";
 /// Label and scheduling gate of the pods that a halted release keeps from running.

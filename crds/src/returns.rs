@@ -39,7 +39,7 @@ pub enum ReturnReason {
     NewPodsCannotStart,
     /// The new pods of a release have all recovered with the change.
     NewPodsRecovered,
-    /// A new password can reach the pods of a release only together with the change.
+    /// A new password may reach the pods only together with the change.
     PasswordNeedsIt,
     /// The pods whose checks had refused the change have been replaced.
     PodsReplaced,

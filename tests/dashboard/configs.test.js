@@ -107,15 +107,17 @@ chapter("a rule holds a change until it is allowed, and its markup stays text", 
   await shows(page, /Rolled back .*pre-publish check/, CHANGES);
 });
 
-chapter("Undo takes back the last change, and pins", async () => {
+chapter("Undo takes back the last change, and sets no pin", async () => {
   await ask("Undo");
   await confirm(difference(50, 20));
-  await reaches("Change rolled back", "bad", ["Unpin"]);
+  await reaches("Change rolled back", "bad", ["Retry"]);
   await shows(page, /Revision 4 is published, with the files of 1/, ".tabs");
   await shows(page, difference(20, 50), ".file");
 });
 
-chapter("a change behind the pin is held until Unpin", async () => {
+chapter("a change behind a pin is held until Unpin", async () => {
+  await configure({ pin: { revision: 1 } });
+  await reaches("Change rolled back", "bad", ["Unpin"]);
   await resize(30);
   await reaches("Change held", "warn", ["Unpin"]);
   await shows(page, /pinned the config to revision 1/, fact("Cause"));

@@ -50,6 +50,13 @@ spec:
       this config has a pause step, which spec.pin would pass, so it requires the verb resume on distributedconfigs: ask
       somebody with the ClusterRole admin or {{ include "quorate.fullname" . }}-approver
     reason: Forbidden
+  - expression: >-
+      object.metadata.?annotations[?'quorate.io/undo'].orValue('') in ['', oldObject.metadata.?annotations[?'quorate.io/undo'].orValue('')] ||
+      variables.mayResume
+    message: >-
+      this config has a pause step, which an undo would pass, so it requires the verb resume on distributedconfigs: ask
+      somebody with the ClusterRole admin or {{ include "quorate.fullname" . }}-approver
+    reason: Forbidden
 ---
 {{ include "quorate.policyBinding" (list . "pauses") }}
 ---

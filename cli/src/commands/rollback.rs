@@ -1,5 +1,5 @@
-//! `rollback`, `undo` and `unpin`, which set and remove `spec.pin`. For a protected workload,
-//! `undo` rejects one change instead, so that later changes still arrive.
+//! `rollback` and `unpin`, which set and remove `spec.pin`, and `undo`, which rejects one change so
+//! that its correction still arrives.
 
 use kube::ResourceExt;
 use quorate_crds::{
@@ -52,32 +52,44 @@ async fn pin(target: ConfigTarget<'_>, seen: DistributedConfig, options: &Rollba
     let (config, change) = pin_intent(&seen, Some(revision))?
         .apply(cluster, name)
         .await?;
-    if change.changed && may_restore_a_secret(cluster, &seen, revision).await == Some(true) {
+    if change.changed {
+        warn_of_risks(cluster, &seen, revision, "unpin").await;
+    }
+    warn_of_suspension(&config);
+    report(target, change, Goal::Finished, options.follow).await
+}
+
+/// Warns of what may fail with the content of an earlier revision. `verb` is the command that
+/// leaves this content again.
+async fn warn_of_risks(cluster: &Cluster, seen: &DistributedConfig, revision: i64, verb: &str) {
+    let command = format!(
+        "`kubectl quorate {verb} {} -n {}`",
+        seen.name_any(),
+        cluster.namespace
+    );
+    if may_restore_a_secret(cluster, seen, revision).await == Some(true) {
         note(&format!(
             "warning: revision {revision} may bring back earlier values of a Secret; if those were \
-             revoked, correct the {} and run `kubectl quorate unpin {name} -n {}`",
-            inputs(config.spec.workload.is_some()),
-            cluster.namespace
+             revoked, write valid ones and run {command}"
         ));
     }
     let account = seen
         .status
         .as_ref()
         .and_then(|status| status.account.as_ref());
-    if let Some(way_back) = account.and_then(|account| account.way_back.as_ref())
-        && change.changed
-    {
+    if let Some(way_back) = account.and_then(|account| account.way_back.as_ref()) {
         note(&format!(
             "warning: the last change came with a new pod spec, which may fail on the files of \
-             revision {revision}; if it does, run `kubectl quorate unpin {name} -n {}`, and {}",
-            cluster.namespace,
+             revision {revision}; if it does, run {command}, and {}",
             printable(way_back)
         ));
     }
+}
+
+fn warn_of_suspension(config: &DistributedConfig) {
     if config.spec.suspend {
         note("spec.suspend is true: nothing is published until it is removed");
     }
-    report(target, change, Goal::Finished, options.follow).await
 }
 
 /// Compares a revision with the one that was published. Returns `None` if they cannot be read,
@@ -142,7 +154,7 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
         account::commands::check_undo(&config)?;
     }
     // The trial may be that of a password, which goes on beside an edit that is taken back.
-    let is_undone = config.spec.has_independent_source()
+    let is_undone = config.spec.has_passing_source()
         && status.phase == Some(Phase::RolledBack)
         && Subject::of(&config).is_some_and(|subject| !subject.offers(WorkloadAction::Undo));
     if to.is_none() && !is_undone && (status.candidate.is_some() || status.baking_since.is_some()) {
@@ -192,11 +204,16 @@ pub async fn undo(target: ConfigTarget<'_>, options: &UndoArgs) -> Result {
         })?;
         return Ok(Exit::Ok);
     }
-    let can_reject = config.spec.workload.is_some() && config.spec.pin.is_none() && to.is_none();
+    let can_reject = config.spec.pin.is_none() && to.is_none();
     if let Some(revision) = status.revision.filter(|_| can_reject) {
+        let earlier = target_revision(&config, None);
         let (_, change) = undo_intent(&config)?
             .apply(target.cluster, target.name)
             .await?;
+        if config.spec.workload.is_none() && change.changed {
+            warn_of_risks(target.cluster, &config, earlier?, "retry").await;
+        }
+        warn_of_suspension(&config);
         return report(target, change, Goal::Undone { revision }, follow).await;
     }
     pin(
@@ -243,7 +260,7 @@ fn has_other_content(config: &DistributedConfig) -> bool {
     })
 }
 
-/// Rejects the content that a protected workload has, after its trial.
+/// Rejects the published content, after its trial.
 pub(super) fn undo_intent(seen: &DistributedConfig) -> Result<Intent> {
     let refusal = |error| {
         account::commands::refusal(
@@ -260,11 +277,12 @@ pub(super) fn undo_intent(seen: &DistributedConfig) -> Result<Intent> {
         status.hash.unwrap_or_default()
     );
     let effect = format!(
-        "the last change is rolled back, and the next one is tried as usual; `kubectl quorate retry {} -n {}` brings it back",
+        "the last change is rolled back, and its correction is tried as usual; `kubectl quorate retry {} -n {}` brings it back",
         seen.name_any(),
         seen.namespace().unwrap_or_default()
     );
-    let effect = account::commands::effect(seen, WorkloadAction::Undo, effect);
+    let effect =
+        Subject::protected(seen).map_or(effect, |protected| protected.effect(WorkloadAction::Undo));
     Ok(Intent {
         revision: Some(earlier),
         plan: Box::new(move |config| Ok(set_annotation(config, names::UNDO, Some(&value)))),
@@ -277,7 +295,26 @@ pub(super) fn undo_intent(seen: &DistributedConfig) -> Result<Intent> {
 /// # Errors
 /// Fails when the config does not exist, or cannot be changed.
 pub async fn unpin(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
-    let (config, mut change) = unpin_intent().apply(target.cluster, target.name).await?;
+    let (mut config, mut change) = unpin_intent().apply(target.cluster, target.name).await?;
+    let is_unpinned_config = config.spec.workload.is_none() && !change.changed;
+    // A status from before the correction would still show the undo.
+    if is_unpinned_config && undone(&config).is_some() && Subject::of(&config).is_some() {
+        (config, _) = account::freshness::settled(target.cluster, config).await?;
+    }
+    if is_unpinned_config && undone(&config).is_some() {
+        let (namespace, name) = (&target.cluster.namespace, target.name);
+        target.printer.print_action(&ActionResult {
+            namespace,
+            name,
+            changed: false,
+            revision: undone(&config),
+            message: format!(
+                "{namespace}/{name}: not pinned; the undone change stays away from the pods until \
+                 you correct it, or run `kubectl quorate retry {name} -n {namespace}`"
+            ),
+        })?;
+        return Ok(Exit::Ok);
+    }
     if let Some(revision) = undone(&config).filter(|_| !change.changed) {
         // The operator may not have acted yet, so the request is withdrawn as well.
         let annotations = json!({names::UNDO: null, names::RETRY: revision.to_string()});

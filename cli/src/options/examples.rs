@@ -24,7 +24,7 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("gates", "Try the gates before a change depends on them", "web"),
     ("undo", "Roll the last change back, and wait for the pods", "web --wait"),
     ("rollback", "Go back to revision 7", "web --to 7 --wait"),
-    ("unpin", "Deliver the corrected content after an undo", "web --wait"),
+    ("unpin", "Deliver the corrected content after a rollback", "web --wait"),
     ("retry", "Try a change again after an outage", "deployment/web --wait"),
     ("promote", "Skip the remaining canary steps", "web"),
     ("abort", "Stop the change that is being tried", "web --wait"),

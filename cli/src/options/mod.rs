@@ -99,7 +99,7 @@ pub enum Command {
     Rollback(RollbackArgs),
     /// Roll back the last change of content, but no pod spec. A config is then pinned.
     Undo(UndoArgs),
-    /// Return to the current content after a rollback or an undo.
+    /// Return to the current content after a rollback.
     Unpin(ConfigFollowArgs),
     /// Skip the remaining steps of a Canary rollout, or with --force a whole trial.
     Promote(PromoteArgs),

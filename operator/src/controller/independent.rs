@@ -1,4 +1,4 @@
-//! Lets the changes of independent sources go on while others cannot.
+//! Lets the changes of Secrets and independent sources go on while others cannot.
 //!
 //! 1. Compares the sources with the stored inputs of the published content.
 //! 2. If all changes can go to the pods, stores their inputs.
@@ -13,13 +13,16 @@ use std::{sync::Arc, time::Duration};
 
 use kube::ResourceExt;
 use quorate_coordination::Random;
-use quorate_crds::{DistributedConfig, RejectedContent, RejectedParts, RolloutControl, head::Head};
+use quorate_crds::{
+    DistributedConfig, RejectedContent, RejectedParts, RolloutControl, RolloutState, head::Head,
+};
 use quorate_judge::{
+    Key,
     decide::{
         Desired,
         facts::{Extent, Preliminary, Times},
-        independent::{Choice, Comparison, carry_over},
-        releases,
+        independent::{Choice, Comparison, Writes, carry_over},
+        releases, undone,
         verdict::offers,
     },
     observed::{HeadSnapshot, SourceSnapshot},
@@ -54,7 +57,23 @@ pub(super) enum Detour {
     Content(Result<Desired, Problems>),
 }
 
-/// One run of a config with an independent source.
+impl Detour {
+    /// Has the sources wait as a whole while they have an undone edit.
+    fn for_undone_edit(
+        config: &DistributedConfig,
+        head: Option<&Head>,
+        written: &Result<Desired, Problems>,
+    ) -> Option<Self> {
+        undone::keep_out(&config.spec, head?, written.as_ref().ok()?).map(Self::update)
+    }
+
+    /// Has this state written first.
+    pub fn update(state: RolloutState) -> Self {
+        Self::First(Preliminary::OutdatedRecords(Box::new(state)))
+    }
+}
+
+/// One run of a sidecar's config.
 pub(super) struct Independent<'a> {
     pub operator: &'a Operator,
     pub config: &'a Arc<DistributedConfig>,
@@ -92,7 +111,24 @@ impl Independent<'_> {
     }
 
     /// Returns `None` if the run goes on as for any config.
-    pub async fn detour(mut self) -> Result<Option<Detour>, RunError> {
+    pub async fn detour(self) -> Result<Option<Detour>, RunError> {
+        let (config, head) = (self.config, self.snapshot.head());
+        let account = self.operator.store.account(&Key::of(&**config));
+        let written = self.written.as_ref().ok();
+        if let Some(head) = head
+            && let Some(state) =
+                undone::upkeep(config, head, self.sources, written, account.as_deref())
+        {
+            return Ok(Some(Detour::update(state)));
+        }
+        if config.spec.has_passing_source() {
+            Box::pin(self.by_parts()).await
+        } else {
+            Ok(Detour::for_undone_edit(config, head, self.written))
+        }
+    }
+
+    async fn by_parts(mut self) -> Result<Option<Detour>, RunError> {
         let (spec, head) = (&self.config.spec, self.snapshot.head());
         let awaits_pin = spec.pin.as_ref().is_some_and(|pin| {
             head.is_none_or(|head| {
@@ -102,11 +138,15 @@ impl Independent<'_> {
                     && (!has_content || head.rollout_state.rollout.is_some())
             })
         });
-        if spec.suspend || awaits_pin {
+        let passes_no_pin = spec.pin.is_some() && !spec.has_independent_source();
+        if spec.suspend || awaits_pin || passes_no_pin {
             return Ok(None);
         }
         let published = self.known(head.map(|head| &head.hash)).await?;
         let Some((head, published)) = head.zip(published) else {
+            if let Some(detour) = Detour::for_undone_edit(self.config, head, self.written) {
+                return Ok(Some(detour));
+            }
             let own = self
                 .known(self.written.as_ref().ok().map(|content| &content.hash))
                 .await?;
@@ -116,10 +156,13 @@ impl Independent<'_> {
                 .ok_or(RunError::Bug)?;
             return Ok(self.store_all(&salt).await);
         };
+        let written = &Parts::of(self.config, &self.sources.content, &published.salt);
         let comparison = Comparison {
             head,
             published: &published.parts,
-            written: &Parts::of(self.config, &self.sources.content, &published.salt),
+            written,
+            writes: &Writes::of(self.config, self.sources, &published.parts, written),
+            binds_secrets: published.binds_secrets,
             is_pinned: spec.pin.is_some(),
             times: Times::scaled(self.operator.store.time_scale),
             now: jiff::Timestamp::now(),
@@ -129,31 +172,27 @@ impl Independent<'_> {
         }
         let is_rejected = comparison.rejection(&comparison.written.all()).is_some();
         let is_published = self.is_written(head);
-        let is_rotation = comparison.written.edit == comparison.published.edit;
-        let edit_waits = comparison.is_pinned || !is_rotation && self.edit_yields(&comparison);
+        let has_edit = comparison.has_edit();
+        let edit_waits = comparison.is_pinned || has_edit && self.edit_yields(&comparison);
         if is_published || self.written.is_ok() && !is_rejected && !edit_waits {
-            self.report().edit = Some(comparison.written.edit.clone());
+            self.report().edit = Some(written.edit.clone());
+            self.report().dependent = Some(written.dependent.clone());
             let stray = self
                 .stray_candidate(&comparison)
                 .await?
                 .filter(|_| comparison.is_pinned);
             let detour = self.store_all(&published.salt).await.or(stray);
             return match detour {
-                None if !is_published
-                    && is_rotation
-                    && comparison.new_values().next().is_some() =>
-                {
-                    let content = self.written.clone();
-                    Ok(Some(Detour::Content(content.map(|content| Desired {
-                        is_rotation,
-                        ..content
-                    }))))
+                None if !is_published && !has_edit && written.values != published.parts.values => {
+                    let describe = |content| comparison.describe(written, content);
+                    Ok(Some(Detour::Content(self.written.clone().map(describe))))
                 }
                 None if !is_published => Box::pin(self.undo_beside_values(&comparison)).await,
                 detour => Ok(detour),
             };
         }
         *self.report() = Independence::of(&comparison, Input::all(self.config));
+        self.recheck(comparison.recheck_after());
         if let Some(detour) = Box::pin(self.first_choice(&comparison)).await? {
             return Ok(Some(detour));
         }
@@ -264,16 +303,13 @@ impl Independent<'_> {
         .await
     }
 
-    /// Ends the rollout of independent values that the sources no longer have.
+    /// Ends the rollout of values that must not go on.
     async fn stray_candidate(
         &self,
         comparison: &Comparison<'_>,
     ) -> Result<Option<Detour>, RunError> {
-        let known = &comparison.published.all() | &comparison.written.all();
-        let is_stray = self.proposed().await?.is_some_and(|proposed| {
-            proposed.parts.edit == comparison.published.edit
-                && !proposed.parts.all().is_subset(&known)
-        });
+        let proposed = self.proposed().await?;
+        let is_stray = proposed.is_some_and(|proposed| comparison.is_stray(&proposed.parts));
         Ok(is_stray.then_some(Detour::First(Preliminary::UnwantedCandidate)))
     }
 
@@ -308,7 +344,8 @@ impl Independent<'_> {
                     continue;
                 }
             };
-            if self.store(&content.hash, &inputs).await.is_err() {
+            let has_no_effect = inputs.parts(self.config) == *comparison.published;
+            if has_no_effect || self.store(&content.hash, &inputs).await.is_err() {
                 continue;
             }
             self.report().set(&choice, &ValueState::OnItsWay);
@@ -365,11 +402,7 @@ impl Independent<'_> {
         Ok(Some(if is_recorded {
             Detour::Content(Ok(content))
         } else {
-            Detour::First(Preliminary::OutdatedRecords(Box::new(carry_over(
-                head,
-                &standing.rollback,
-                &content.hash,
-            ))))
+            Detour::update(carry_over(head, &standing.rollback, &content.hash))
         }))
     }
 
@@ -415,25 +448,24 @@ impl Independent<'_> {
             .ok_or(ApplyError::Conflict)?;
         let (mut config, mut sources) =
             (DistributedConfig::clone(self.config), self.sources.clone());
-        if !choice.contains(&comparison.written.edit) {
+        if !comparison.brings_edit(choice) {
             (config, sources.content) = (stored.config(self.config), stored.sources.clone());
         }
         config.spec.pin = None;
-        let inputs = Input::all(&config).into_iter();
-        let (chosen, kept): (Vec<_>, Vec<_>) = inputs
-            .filter(|input| {
-                input.is_independent && comparison.published.values.contains_key(&input.name())
-            })
-            .partition(|input| {
-                comparison
-                    .new_values()
-                    .any(|(name, part)| *name == input.name() && choice.contains(part))
-            });
-        for input in kept {
-            input.copy(&stored.sources, &mut sources.content);
-        }
-        for input in chosen {
-            input.copy(&self.sources.content, &mut sources.content);
+        let mut values = Input::all(&config);
+        values.retain(|input| {
+            !input.belongs_to_edit() && comparison.published.values.contains_key(&input.name())
+        });
+        // Two sources may read the same key. The last copy decides, which is an independent one.
+        let is_taken = |input: &Input| comparison.takes(choice, &input.name());
+        values.sort_by_cached_key(|input| (input.is_independent, is_taken(input)));
+        for input in &values {
+            let origin = if is_taken(input) {
+                &self.sources.content
+            } else {
+                &stored.sources
+            };
+            input.copy(origin, &mut sources.content);
         }
         let (config, mut findings) = (Arc::new(config), Findings::default());
         let inspection = Inspection {
@@ -452,17 +484,10 @@ impl Independent<'_> {
         let content = Box::pin(compression::screen(operator, &config, snapshot, content)).await?;
         let content =
             Box::pin(inspection.screen(snapshot, content.map(partial), &mut findings)).await?;
-        let is_rotation = !choice.contains(&comparison.written.edit);
         self.recheck(findings.recheck_after);
-        Ok(content.map(|content| {
-            (
-                Desired {
-                    is_rotation,
-                    ..content
-                },
-                StoredInputs::of(&config, &inspection.sources, &stored.salt),
-            )
-        }))
+        let inputs = StoredInputs::of(&config, &inspection.sources, &stored.salt);
+        let parts = inputs.parts(self.config);
+        Ok(content.map(|content| (comparison.describe(&parts, content), inputs)))
     }
 }
 

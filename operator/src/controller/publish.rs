@@ -7,7 +7,7 @@ use kube::ResourceExt;
 use quorate_crds::{ConfigRef, DistributedConfig, Rollout, head::Head, names};
 use quorate_judge::{
     Key,
-    decide::{Action, ApplyOutcome, Decision, Desired, RestoreReason, Rule, facts::Preliminary},
+    decide::{Action, ApplyOutcome, Decision, Desired, RestoreReason, Rule},
     observed::{HeadSnapshot, ObservedCandidate, ObservedHead, SourceSnapshot, key_of},
     status,
 };
@@ -94,9 +94,9 @@ pub(super) async fn publish(
     };
     attempt.step("agreeing with the other clusters");
     let desired = match agreement::agree(operator, config, desired, published).await {
-        // A pin needs no decision, and is the way back for a cluster that is cut off.
-        Err(error) if config.spec.pin.is_some() => {
-            tracing::debug!(config = %Key::of(&**config), %error, "the pin applies without a decision");
+        // A pin or an undo needs no decision, and is the way back for a cluster that is cut off.
+        Err(error) if config.spec.pin.is_some() || observe::pods::is_undone(config, &snapshot) => {
+            tracing::debug!(config = %Key::of(&**config), %error, "the pin or the undo applies without a decision");
             operator.metrics.error(Category::Quorum);
             Err(Problems(Vec::new()))
         }
@@ -118,13 +118,10 @@ pub(super) async fn publish(
         }
         (desired, _) => desired,
     };
-    let mut detour = findings
-        .upkeep
-        .take()
-        .map(|state| Detour::First(Preliminary::OutdatedRecords(Box::new(state))));
-    let is_independent = config.spec.has_independent_source();
-    if let Some(sources) = for_account.as_ref().filter(|_| is_independent) {
-        attempt.step("reading and storing the inputs of independent sources");
+    let mut detour = findings.upkeep.take().map(Detour::update);
+    let has_passing_source = config.spec.has_passing_source();
+    if let Some(sources) = &for_account {
+        attempt.step("reading and storing the inputs of the content");
         let independent = Independent {
             operator,
             config,
@@ -164,7 +161,7 @@ pub(super) async fn publish(
         }
     };
     let rollout_end = rollout_end(&decision);
-    // Independent values follow older content at once, since its password may be revoked.
+    // New values follow older content at once, since its password may be revoked.
     let is_restored = matches!(
         decision.action,
         Action::Restore {
@@ -173,7 +170,7 @@ pub(super) async fn publish(
         }
     );
     let has_successor = has_successor(&snapshot, &decision.action, &desired)
-        || is_independent && (is_restored || detour.is_some());
+        || has_passing_source && (is_restored || detour.is_some());
     let is_deferred = can_defer(config, &snapshot, &decision.action)
         && store.queue.has_burst(&Key::of(&**config).namespace);
     attempt.step("writing the config's Secrets");

@@ -132,17 +132,14 @@ impl Report<'_> {
         (is_untold || config.spec.workload.is_none()).then_some(warning)
     }
 
-    /// The warnings about access, the history and a pin.
+    /// The warnings about access and the history.
     fn warnings(&self, config: &DistributedConfig, now: Timestamp) -> impl Iterator<Item = Event> {
         let access = self.access;
         let access = access.and_then(|access| status::access_warning(config, access, now));
         let archive = self
             .snapshot()
             .and_then(|snapshot| status::archive_warning(config, snapshot, now));
-        access
-            .into_iter()
-            .chain(archive)
-            .chain(account::pin_warning(config, self.told, now))
+        access.into_iter().chain(archive)
     }
 
     /// The status to write, or `None` if it is unchanged.

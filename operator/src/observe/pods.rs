@@ -81,8 +81,7 @@ pub fn rollout_inputs(
         has_turn: matches!(protection.turn, Turn::Taken(_)),
         has_own_bake_time: (config.spec.rollout.as_ref())
             .is_some_and(|rules| rules.bake_time.is_some()),
-        is_undone: (snapshot.head().zip(config.annotations().get(names::UNDO)))
-            .is_some_and(|(head, undone)| *undone == format!("{}/{}", head.revision, head.hash)),
+        is_undone: is_undone(config, snapshot),
         running_hook: protection.running_hook,
         copy_obstacle: protection.copy_check.and_then(|(_, obstacle)| obstacle),
         peer_has_secret_since: protection.peer_has_secret_since,
@@ -187,6 +186,13 @@ pub fn rollout_inputs(
         published_is_assessed,
         ..inputs
     }
+}
+
+/// Whether a person has asked to roll the published revision back.
+#[must_use]
+pub fn is_undone(config: &DistributedConfig, snapshot: &HeadSnapshot) -> bool {
+    (snapshot.head().zip(config.annotations().get(names::UNDO)))
+        .is_some_and(|(head, undone)| *undone == format!("{}/{}", head.revision, head.hash))
 }
 
 fn restart_outcome(

@@ -1,5 +1,5 @@
-//! The stored inputs of a config with an independent source: an immutable Secret for each content
-//! that is published, proposed or in the log.
+//! The stored inputs of a config with a Secret or an independent source: an immutable Secret for
+//! each content that is published, proposed or in the log.
 
 use std::{collections::BTreeSet, slice, sync::Arc};
 
@@ -85,9 +85,12 @@ impl InputHistory<'_> {
     }
 
     fn cache(self, secret: &Secret, inputs: &StoredInputs) -> Arc<KnownInputs> {
+        let parts = inputs.parts(self.config);
         let known = Arc::new(KnownInputs {
             salt: inputs.salt.clone(),
-            parts: inputs.parts(self.config),
+            binds_secrets: parts.dependent != parts.edit
+                && !StoredInputs::lets_secrets_pass(secret),
+            parts,
             config_uid: self.config.uid(),
         });
         self.store
@@ -151,7 +154,7 @@ impl InputHistory<'_> {
     ) -> Result<(), InputsError> {
         if self
             .cached(hash)
-            .is_some_and(|known| known.parts == inputs.parts(self.config))
+            .is_some_and(|known| !known.binds_secrets && known.parts == inputs.parts(self.config))
         {
             return Ok(());
         }
@@ -159,11 +162,13 @@ impl InputHistory<'_> {
         let (secret, key) = (secret.ok_or(InputsError::TooLarge)?, self.key(hash));
         match self.get(&key).await? {
             Some(other) if !has_type(&other) => return Err(InputsError::Taken(key.name)),
-            Some(same) if self.is_own(&same) && same.data == secret.data => {
-                self.cache(&same, inputs);
-                return Ok(());
+            Some(other) => {
+                let is_same = self.is_own(&other) && other.data == secret.data;
+                if is_same && !self.cache(&other, inputs).binds_secrets {
+                    return Ok(());
+                }
+                self.delete(&key, &other).await?;
             }
-            Some(outdated) => self.delete(&key, &outdated).await?,
             None => {}
         }
         let (secrets, params) = (self.secrets(), PostParams::default());

@@ -14,6 +14,9 @@ pub struct KnownInputs {
     pub salt: String,
     /// The digests.
     pub parts: Parts,
+    /// Whether they have a Secret that must not pass an edit, because an earlier version of the
+    /// operator has stored them.
+    pub binds_secrets: bool,
     /// The uid of the config that they were read for.
     pub config_uid: Option<String>,
 }

@@ -107,7 +107,7 @@ pub struct Store {
     pub gate_checks: NamespaceLimit<4>,
     /// What the files of revisions are like.
     pub surveys: Surveys,
-    /// The Secrets with the inputs of configs that have an independent source.
+    /// The Secrets with the inputs of configs that have a Secret or an independent source.
     pub inputs: InputSecrets,
     /// The protected workloads.
     pub protections: Protections,

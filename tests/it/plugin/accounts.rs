@@ -50,15 +50,15 @@ async fn no_config_is_green_while_the_operator_has_no_pod() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn undo_is_exact_and_its_pin_fails_a_later_deploy() {
+async fn undo_is_exact_and_lets_the_correction_arrive() {
     let fixture = shared().await;
     let env = namespace(&fixture.cluster);
     start(&env, "files: [{path: app, format: Yaml}]");
     rotate(&env, "hunter2");
     settle(&env).ok();
     plugin(&env, "undo web --wait").says(0, "earlier values of a Secret");
-    settle(&env).says(0, "was rolled back");
-    plugin(&env, "unpin web --wait").ok();
+    settle(&env).says(3, "was rolled back");
+    plugin(&env, "retry web --wait").ok();
     // The pods lack an invalid change, so there is nothing to take back.
     set(&env, "invalid");
     settle(&env).says(3, "/mode in layer prod (configmap/prod)");
@@ -71,14 +71,24 @@ async fn undo_is_exact_and_its_pin_fails_a_later_deploy() {
     undone.ok();
     assert_eq!(published(&env), "mode: first\npassword: hunter2\n");
     plugin(&env, "diff web --to rejected").says(0, "+mode: mistake");
-    plugin(&env, "status web --exit-code").ok();
+    assert_eq!(env.get("dcfg", "web")["spec"]["pin"], Value::Null);
+    plugin(&env, "undo web").says(0, "rolled back already");
+    plugin(&env, "unpin web --wait").says(0, "stays away from the pods");
+    assert_eq!(published(&env), "mode: first\npassword: hunter2\n");
 
     set(&env, "corrected");
+    settle(&env).ok();
+    plugin(&env, "unpin web --wait").ok();
+    assert_eq!(published(&env), "mode: corrected\npassword: hunter2\n");
+
+    plugin(&env, "rollback web --wait").ok();
+    plugin(&env, "status web --exit-code").ok();
+    set(&env, "later");
     settle(&env).says(3, "kubectl quorate unpin web");
     plugin(&env, "status web --exit-code").says(3, "kubectl quorate unpin web");
     plugin(&env, "unpin web").ok();
     settle(&env).ok();
-    assert_eq!(published(&env), "mode: corrected\npassword: hunter2\n");
+    assert_eq!(published(&env), "mode: later\npassword: hunter2\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -62,8 +62,8 @@ async fn the_owner_of_shared_defaults_follows_and_undoes_a_change() {
         "{status}"
     );
     plugin(&infra, "undo defaults").says(0, &format!("does not reach {}/raw", shop.namespace));
-    plugin(&infra, "watch defaults --users").ok();
     shop.reason("web", "Published").await;
+    plugin(&infra, "watch defaults --users").says(3, "was rolled back");
 }
 
 fn rotate(env: &TestEnv<'_>, password: &str) {

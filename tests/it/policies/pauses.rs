@@ -30,6 +30,7 @@ async fn passing_a_pause_needs_the_verb_resume() {
     patch("--as=editor", r#"{"spec": {"suspend": true}}"#).unwrap();
     for change in [
         r#"{"metadata": {"annotations": {"quorate.io/resume": "2"}}}"#,
+        r#"{"metadata": {"annotations": {"quorate.io/undo": "2/a"}}}"#,
         r#"{"spec": {"rollout": null}}"#,
         r#"{"spec": {"selector": {"matchLabels": {"n": "6"}}}}"#,
         r#"{"metadata": {"ownerReferences": [{"apiVersion": "v1", "kind": "Pod", "name": "a", "uid": "a"}]}}"#,

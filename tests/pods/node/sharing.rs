@@ -121,7 +121,6 @@ async fn defaults_pass_staging_before_production_while_passwords_rotate() {
     ];
     staging.kubectl(&cluster, &patch).unwrap();
     set("fatal");
-    platform.plugin(&cluster, "unpin web");
     rotate("sixth");
     is_rejected_by(&staging, 2).await;
     all_have(["good"; 3], "sixth").await;

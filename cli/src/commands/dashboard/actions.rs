@@ -74,8 +74,7 @@ impl Action {
             Self::Undo if config.status.as_ref().and_then(baking_revision).is_some() => {
                 control_intent(config, ControlAction::Abort)
             }
-            Self::Undo if config.spec.workload.is_some() => undo_intent(config),
-            Self::Undo => pin_intent(config, None),
+            Self::Undo => undo_intent(config),
             Self::Allow => allow_intent(config),
             Self::Rollback => pin_intent(config, to),
         }
@@ -175,7 +174,8 @@ impl Rights {
             .iter()
             .any(|command| patch["metadata"]["annotations"][command].is_string());
         let pins = patch["spec"]["pin"].is_object();
-        let approves = (advances || pins) && steps.any(|step| step.pause.is_some());
+        let undoes = patch["metadata"]["annotations"][names::UNDO].is_string();
+        let approves = (advances || pins || undoes) && steps.any(|step| step.pause.is_some());
         let may_steer = self.patch_workload || (advances && self.resume);
         self.patch && may_steer && (self.resume || !approves) && (self.get_head || !pins)
     }

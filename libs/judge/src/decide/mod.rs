@@ -7,7 +7,8 @@
 //! the same question for each new version of the pod template. [`plan`] then brings that content to
 //! the workload.
 //!
-//! For a config with an independent source, [`independent`] says which of its changes are desired.
+//! For a config with a Secret or an independent source, [`independent`] says which of its changes
+//! are desired. [`undone`] keeps an edit away that a person has rolled back.
 //!
 //! The decision runs after every change and every restart, and depends on its arguments alone.
 //! docs/design/architecture.md lists the modules below, whose imports run one way.
@@ -25,6 +26,7 @@ pub mod rollout;
 
 mod rules;
 pub mod sources;
+pub mod undone;
 mod urgency;
 pub mod verdict;
 

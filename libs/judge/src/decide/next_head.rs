@@ -165,7 +165,7 @@ impl NextHead<'_> {
     fn is_undo(&self, action: &Action) -> bool {
         match (action, self.before) {
             _ if self.spec.workload.is_some() => false,
-            (Action::Restore { reason, .. }, _) => *reason == RestoreReason::Pinned,
+            (Action::Restore { reason, .. }, _) => reason.is_by_person(),
             (Action::Publish(desired), Some(before)) => {
                 shared_undo::skips_trial(self.spec, desired, (before, self.log), self.inputs)
             }

@@ -36,7 +36,7 @@ pub use snapshot::{
     ArchiveFailure, Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead,
     PublishedHead, Version,
 };
-pub use sources::{SourceChange, SourceContent, SourceSnapshot, SourceWrite, Writer};
+pub use sources::{SourceChange, SourceContent, SourceSnapshot, SourceWrite, Writer, kubectl_name};
 pub use templates::{
     Availability, Marks, Succession, TEMPLATE_BUDGET, Template, TemplateKind, Templates,
     WorkloadsUnknown,

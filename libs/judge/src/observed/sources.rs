@@ -173,6 +173,26 @@ impl SourceSnapshot {
     }
 }
 
+/// Names an object as kubectl takes it in the namespace of this config.
+#[must_use]
+pub fn kubectl_name(source: &SourceRef, config: &Key) -> String {
+    let SourceRef {
+        kind,
+        namespace,
+        name,
+    } = source;
+    let kind = match kind {
+        SourceKind::DistributedConfig => "dcfg",
+        SourceKind::ConfigMap => "configmap",
+        SourceKind::Secret => "secret",
+    };
+    if *namespace == config.namespace {
+        format!("{kind}/{name}")
+    } else {
+        format!("{kind}/{name} -n {namespace}")
+    }
+}
+
 /// A ConfigMap or Secret as fetched. All fields are `None` if it does not exist.
 #[derive(Clone, Debug, Default)]
 pub struct SourceContent {

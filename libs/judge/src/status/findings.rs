@@ -27,7 +27,7 @@ pub struct Findings {
     pub bypassed: Vec<String>,
     /// The other cluster whose files the ClusterQuorum has decided on.
     pub decided_by: Option<String>,
-    /// What has become of the config's independent sources.
+    /// What has become of the config's Secrets and independent sources.
     pub independence: Option<Box<Independence>>,
     /// The hash of a pinned workload's present sources.
     pub behind_pin: Option<String>,

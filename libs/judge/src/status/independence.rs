@@ -1,10 +1,10 @@
-//! Says what has become of a config's independent sources. Their progress never hides that another
-//! change is stuck.
+//! Says what has become of a config's Secrets and independent sources. Their progress never hides
+//! that another change is stuck.
 
 use std::collections::BTreeSet;
 
 use quorate_crds::{RolledBack, head::Head};
-use quorate_resolve::{Problems, SourceRef, inputs::Input};
+use quorate_resolve::{Problems, SourceKind, SourceRef, inputs::Input};
 
 use super::{
     conditions::{ConditionSet, invalid, stalled},
@@ -16,6 +16,7 @@ use crate::{
         facts::words::name_list,
         independent::{Choice, Comparison},
     },
+    observed::SourceChange,
 };
 
 /// The most values that get a note.
@@ -34,23 +35,27 @@ pub enum ValueState {
     Rejected(RolledBack),
     /// A pin has rolled it back.
     Undone,
-    /// It goes with the other changes.
+    /// It was written together with the edit, and waits for that.
     Bound,
+    /// It goes with the other changes.
+    Waiting,
 }
 
 #[derive(Clone, Debug)]
 struct Value {
     input: Input,
-    /// Its digest, if it is new and independent.
+    /// Its digest, if it is a new value.
     part: Option<String>,
     state: ValueState,
 }
 
-/// The findings about a config with an independent source.
+/// The findings about a config with a Secret or an independent source.
 #[derive(Clone, Debug, Default)]
 pub struct Independence {
     /// The digest of the other sources and the spec, if the published inputs are stored.
     pub edit: Option<String>,
+    /// The digest of everything but the independent values, under the same condition.
+    pub dependent: Option<String>,
     /// Whether the other sources or the spec have a change that is stuck.
     pub lacks_edit: bool,
     /// The rollback that keeps what was written from the pods.
@@ -82,10 +87,11 @@ impl Independence {
             let state = match new {
                 _ if is_published => ValueState::Published,
                 Some((_, part)) if comparison.is_undone(part) => ValueState::Undone,
+                Some((_, part)) if comparison.is_bound(&name, part) => ValueState::Bound,
                 Some((_, part)) => {
-                    rollback(&with(part)).map_or(ValueState::Bound, ValueState::Rejected)
+                    rollback(&with(part)).map_or(ValueState::Waiting, ValueState::Rejected)
                 }
-                None => ValueState::Bound,
+                None => ValueState::Waiting,
             };
             Value {
                 part: new.map(|(_, part)| part.clone()),
@@ -96,6 +102,7 @@ impl Independence {
         let of_sources = rollback(&with(&written.edit)).or_else(|| rollback(&written.all()));
         Self {
             edit: Some(written.edit.clone()),
+            dependent: Some(written.dependent.clone()),
             lacks_edit,
             rollback: of_sources.filter(|_| !comparison.is_pinned),
             unstored: None,
@@ -114,7 +121,7 @@ impl Independence {
                 .part
                 .as_ref()
                 .is_some_and(|part| choice.contains(part));
-            if is_chosen || (brings_edit && !value.input.is_independent) {
+            if is_chosen || (brings_edit && value.input.belongs_to_edit()) {
                 value.state = state.clone();
             }
         }
@@ -130,13 +137,13 @@ impl Independence {
         own.map(|value| &value.state)
     }
 
-    /// Whether the edit was rolled back, so that any trial is the trial of an independent value.
+    /// Whether the edit was rolled back, so that any trial is the trial of a new value.
     #[must_use]
     pub const fn has_rejected_edit(&self) -> bool {
         self.lacks_edit && self.rollback.is_some() && !self.has_edit_on_its_way
     }
 
-    /// Whether only independent values are stuck.
+    /// Whether only new values are stuck.
     #[must_use]
     pub const fn lacks_only_values(&self) -> bool {
         !self.lacks_edit && !self.values.is_empty()
@@ -150,7 +157,7 @@ impl Independence {
             .iter()
             .filter(|value| matches!(value.state, ValueState::Held(_)));
         let parts = held.filter_map(|value| value.part.as_deref());
-        Some(parts.chain([self.edit.as_deref()?]).collect())
+        Some(parts.chain([self.dependent.as_deref()?]).collect())
     }
 
     /// Corrects the waiting sources, which are otherwise known only by their versions.
@@ -172,7 +179,7 @@ impl Independence {
         waiting.extend(stuck.filter_map(|value| value.input.object().cloned()));
     }
 
-    /// The conditions of the stuck change. The progress of independent values would hide that
+    /// The conditions of the stuck change. The progress of new values would hide that
     /// change, so these conditions replace the conditions of the values.
     #[must_use]
     pub fn conditions(&self, decided: ConditionSet, problems: Option<&Problems>) -> ConditionSet {
@@ -196,12 +203,8 @@ impl Independence {
     /// describes it.
     #[must_use]
     pub fn notes(&self, head: &Head, shown: Option<i64>) -> Vec<String> {
-        let independent = || {
-            self.values
-                .iter()
-                .filter(|value| value.input.is_independent)
-        };
-        let lacking = independent().filter_map(|value| {
+        let values = || (self.values.iter()).filter(|value| !value.input.belongs_to_edit());
+        let lacking = values().filter_map(|value| {
             let fate = match &value.state {
                 ValueState::OnItsWay => "is being rolled out by itself".to_owned(),
                 ValueState::Held(why) => format!("is held back from the pods: {why}"),
@@ -212,11 +215,23 @@ impl Independence {
                 ValueState::Undone => {
                     "was undone, and stays back until it is rewritten or the pin ends".to_owned()
                 }
-                ValueState::Published | ValueState::Rejected(_) | ValueState::Bound => return None,
+                ValueState::Bound => {
+                    "was written together with the edit, and waits for it".to_owned()
+                }
+                ValueState::Published | ValueState::Rejected(_) | ValueState::Waiting => {
+                    return None;
+                }
             };
             Some(format!("the new value of {} {fate}", value.input.name()))
         });
-        let current = independent().filter(|value| value.state == ValueState::Published);
+        // Nearly every config has a Secret, so it is worth a note only after a rotation.
+        let edited = head.changed_by.as_deref().and_then(SourceChange::object_in);
+        let was_rotated = edited.is_some_and(|object| object.kind == SourceKind::Secret)
+            && head.previous_hash.is_some()
+            && head.restored.is_none();
+        let current = values().filter(|value| {
+            value.state == ValueState::Published && (value.input.is_independent || was_rotated)
+        });
         let current: Vec<_> = current.map(|value| value.input.name()).collect();
         let current = (!current.is_empty()).then(|| {
             format!(
@@ -225,7 +240,7 @@ impl Independence {
             )
         });
         let unstored = self.unstored.as_ref().map(|why| {
-            format!("independent sources wait for other changes, because the inputs cannot be stored: {why}")
+            format!("new values of Secrets and independent sources wait for other changes, because the inputs cannot be stored: {why}")
         });
         lacking
             .take(MAX_NOTES)

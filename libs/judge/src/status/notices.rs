@@ -95,15 +95,6 @@ impl Notice {
     ) -> Option<Self> {
         let old = config.status.as_ref();
         let (ready, was_ready) = (find(new, "Ready")?, old.and_then(|old| find(old, "Ready")));
-        let behind_pin = |of: &DistributedConfigStatus| {
-            let account = of.account.as_deref()?;
-            account
-                .has_change_behind_pin()
-                .then(|| account.changes().first().map(|last| last.time.0))
-        };
-        if behind_pin(new).is_some() && behind_pin(new) != old.and_then(behind_pin) {
-            return Some(Self::of_account(config, "Held", told));
-        }
         if holds(ready) {
             let (was_ready, stalled) = (was_ready?, find(old?, "Stalled")?);
             // A config also becomes ready when a rollout ends, or after a failed call. That is no

@@ -65,7 +65,7 @@ impl RunState<'_> {
         with_start_command(all, config, snapshot)
     }
 
-    /// The conditions of the decision, or of the change that is stuck behind independent values.
+    /// The conditions of the decision, or of the change that is stuck behind new values.
     fn of_decision(&self) -> ConditionSet {
         let decided = conditions(self.outcome, self.snapshot, self.progress, self.problems);
         match self.findings.independence.as_ref().zip(self.written) {

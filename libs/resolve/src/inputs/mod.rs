@@ -1,8 +1,8 @@
-//! The inputs of some content, which let an independent source change beside older values of the
-//! others.
+//! The inputs of some content, which let a Secret or an independent source change beside older
+//! values of the others.
 //!
-//! Inputs have *parts*: the value of each independent source, and the *edit*, which is all the
-//! rest, including the spec.
+//! Inputs have *parts*: the *value* of each Secret and of each independent source, and the *edit*,
+//! which is all the rest, including the spec.
 
 mod stored;
 
@@ -100,6 +100,18 @@ impl Input {
             Read::Shared(reference) => Some(&reference.config),
             Read::Selected(_) => None,
         }
+    }
+
+    /// Whether it reads a Secret.
+    #[must_use]
+    pub fn is_secret(&self) -> bool {
+        (self.object()).is_some_and(|object| object.kind == SourceKind::Secret)
+    }
+
+    /// Whether it is a part of the edit, and so has no value of its own among the [`Parts`].
+    #[must_use]
+    pub fn belongs_to_edit(&self) -> bool {
+        !self.is_independent && !self.is_secret()
     }
 
     /// Names what it reads, for people and among the [`Parts`].
@@ -213,14 +225,47 @@ fn canonical(value: &impl Serialize) -> String {
     value.to_string()
 }
 
+/// The digest of each object that has a share in the edit. The config itself stands for its spec.
+#[must_use]
+pub fn edit_by_object<'s>(
+    config: &DistributedConfig,
+    sources: &Sources,
+    salt_of: impl Fn(&SourceRef) -> &'s str,
+) -> BTreeMap<SourceRef, String> {
+    let (namespace, name) = (config.namespace().unwrap_or_default(), config.name_any());
+    let own = SourceRef::new(SourceKind::DistributedConfig, &namespace, &name);
+    let mut texts = BTreeMap::from([(own, canonical(&stored::Rendering::of(&config.spec)))]);
+    for input in Input::all(config).iter().filter(|of| of.belongs_to_edit()) {
+        if let Read::Selected(selection) = &input.read {
+            for (source, map) in members(selection, sources) {
+                let keys = map.keys.iter().flat_map(|keys| &keys.0).flat_map(pair);
+                *texts.entry(source.clone()).or_default() += &digest("", keys);
+            }
+        } else if let Some(object) = input.object() {
+            let value = input.digest(sources, "").unwrap_or_default();
+            *texts.entry(object.clone()).or_default() += &value;
+        }
+    }
+    for (object, text) in &mut texts {
+        *text = digest(salt_of(object), [text.as_bytes()]);
+    }
+    texts
+}
+
 /// The digests of the parts of some inputs. Heads store them, so every version must compute the
 /// same ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Parts {
     /// The digest of the edit.
     pub edit: String,
-    /// That of each independent source, by [`Input::name`]. A source without a value has none.
+    /// That of each value, by [`Input::name`]. A source without a value has none.
     pub values: BTreeMap<String, Option<String>>,
+    /// The names of the values that are independent.
+    pub independent: BTreeSet<String>,
+    /// One digest of everything but the independent values, which is what a pin keeps back.
+    pub dependent: String,
+    /// The edit, as [`edit_by_object`] divides it.
+    pub objects: BTreeMap<SourceRef, String>,
 }
 
 impl Parts {
@@ -235,18 +280,37 @@ impl Parts {
         for input in &independent {
             input.copy(&Sources::default(), &mut rest);
         }
-        let others: Vec<_> = others
-            .iter()
-            .map(|input| input.digest(&rest, salt))
-            .collect();
-        let edit = canonical(&(stored::Rendering::of(&config.spec), others));
-        Self {
-            edit: digest(salt, [edit.as_bytes()]),
-            values: independent
-                .iter()
-                .map(|input| (input.name(), input.digest(sources, salt)))
-                .collect(),
+        let (mut of_edit, mut of_all, mut values) = (Vec::new(), Vec::new(), BTreeMap::new());
+        for input in &others {
+            let value = input.digest(&rest, salt);
+            of_all.push(value.clone());
+            if input.is_secret() {
+                values.insert(input.name(), value);
+            } else {
+                of_edit.push(value);
+            }
         }
+        for input in &independent {
+            values.insert(input.name(), input.digest(sources, salt));
+        }
+        let with_spec = |digests: Vec<Option<String>>| {
+            let text = canonical(&(stored::Rendering::of(&config.spec), digests));
+            digest(salt, [text.as_bytes()])
+        };
+        Self {
+            edit: with_spec(of_edit),
+            values,
+            independent: independent.iter().map(Input::name).collect(),
+            dependent: with_spec(of_all),
+            objects: edit_by_object(config, &rest, |_| salt),
+        }
+    }
+
+    /// The names and digests of the values that are not independent. All are those of Secrets.
+    pub fn dependent_values(&self) -> impl Iterator<Item = (&String, &String)> {
+        let all = self.values.iter();
+        all.filter(|(name, _)| !self.independent.contains(*name))
+            .filter_map(|(name, part)| Some((name, part.as_ref()?)))
     }
 
     /// All digests.

@@ -24,6 +24,9 @@ const INDEX_KEY: &str = "inputs.json";
 /// The annotation with a digest of all data.
 const DIGEST: &str = "quorate.io/digest";
 
+/// The annotation of inputs beside which a Secret may pass an edit without being independent.
+const SECRETS_PASS: &str = "quorate.io/secrets-pass";
+
 /// The fields of a spec that make and check its files.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -174,6 +177,7 @@ impl StoredInputs {
                 (names::HASH.into(), hash.to_owned()),
                 (names::REVISION.into(), revision.to_string()),
                 (DIGEST.into(), digest_of(&data, hash)),
+                (SECRETS_PASS.into(), "true".into()),
             ])),
             owner_references: owner(config).map(|owner| vec![owner]),
             ..ObjectMeta::default()
@@ -192,6 +196,14 @@ impl StoredInputs {
     #[must_use]
     pub fn digest_in(secret: &impl ResourceExt) -> Option<&String> {
         secret.annotations().get(DIGEST)
+    }
+
+    /// Whether Secrets may pass an edit beside these inputs. A Secret that has waited under an
+    /// earlier version of the operator must not be published by the upgrade, so the inputs of such
+    /// a version do not allow that.
+    #[must_use]
+    pub fn lets_secrets_pass(secret: &Secret) -> bool {
+        secret.annotations().contains_key(SECRETS_PASS)
     }
 
     /// Reads a Secret. Returns `None` if it is damaged, or has a field of a newer version, without

@@ -19,14 +19,14 @@ async fn independent(more: Value) -> Story {
     story
 }
 
-async fn mark(story: &Story) {
+pub async fn mark(story: &Story) {
     (story.shop)
         .change("web", |spec| spec["layers"][2]["independent"] = json!(true))
         .await;
 }
 
 #[track_caller]
-fn has(story: &Story, size: i64, password: &str) {
+pub fn has(story: &Story, size: i64, password: &str) {
     let file = story.shop.published() + "\n";
     let lines = [format!("size: {size}\n"), format!("password: {password}\n")];
     assert!(
@@ -38,7 +38,7 @@ fn has(story: &Story, size: i64, password: &str) {
 }
 
 #[track_caller]
-fn notes(story: &Story, part: &str) {
+pub fn notes(story: &Story, part: &str) {
     let account = story.account();
     assert!(
         account.notes.iter().any(|note| note.contains(part)),
@@ -46,7 +46,7 @@ fn notes(story: &Story, part: &str) {
     );
 }
 
-async fn reject(story: &Story) {
+pub async fn reject(story: &Story) {
     let running = story.shop.head().last_good.unwrap();
     for pod in ALL {
         story.report(pod, running, "Rejected");
@@ -65,22 +65,6 @@ fn stored(story: &Story) -> usize {
     all.iter()
         .filter(|secret| secret["type"] == names::INPUTS_TYPE)
         .count()
-}
-
-#[tokio::test(start_paused = true)]
-async fn without_the_field_a_password_waits_and_the_account_says_so() {
-    let story = Story::new(positive()).await;
-    story.size(0).await;
-    assert_eq!(story.account().notes, [""; 0]);
-    story.rotate("hunter3").await;
-    has(&story, 20, "hunter2");
-    notes(
-        &story,
-        "secret/db (db.yaml) waits too; if it suits any content, `independent: true` on layer login",
-    );
-    assert_eq!(stored(&story), 0);
-    mark(&story).await;
-    notes(&story, "the inputs of the present files are not stored");
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,9 +2,11 @@
 
 mod independent;
 mod releases;
+mod secrets;
 mod sharing;
 mod states;
 mod story;
+mod undo;
 
 use quorate_crds::{WorkloadChange, WorkloadKind, WorkloadState as State, names};
 use quorate_operator::Settings;
@@ -214,7 +216,13 @@ async fn a_pin_tells_a_later_change_from_the_one_that_it_has_undone() {
         assert_eq!(holds(&story), expected, "{size} after a restart");
         upgrade(&mut story).await;
         assert_eq!(holds(&story), expected, "{size} after an upgrade");
-        story.shop.shows("Ready", "True Pinned");
+        let (ready, stalled) = if expected {
+            ("False", "True")
+        } else {
+            ("True", "False")
+        };
+        story.shop.shows("Ready", &format!("{ready} Pinned"));
+        story.shop.shows("Stalled", &format!("{stalled} Pinned"));
     }
     assert!(story.events("Pinned")[0].contains("unpin web -n shop"));
     story.pin(1).await;

@@ -15,7 +15,7 @@ fn set_version(pod: &mut Value, version: &str) {
     pod["spec"]["containers"] = json!([{"name": "app", "image": format!("web:{version}")}]);
 }
 
-async fn deployment() -> Story {
+pub async fn deployment() -> Story {
     let story = Story::new(canary()).await;
     for name in ALL {
         (story.shop.api).edit(&format!("{PODS}/{name}"), |pod| set_version(pod, "one"));
@@ -25,7 +25,7 @@ async fn deployment() -> Story {
 }
 
 /// A pod of the next version starts on the published files, and is not ready.
-async fn start_new_pod(story: &Story) {
+pub async fn start_new_pod(story: &Story) {
     let now = format!("{:.0}", Timestamp::now());
     let conditions = ["Ready", "ContainersReady"]
         .map(|type_| json!({"type": type_, "status": "False", "lastTransitionTime": now}));

@@ -60,7 +60,7 @@ impl RestartOutcome {
     }
 }
 
-/// The facts that only a protected workload has.
+/// The facts that only a protected workload has, and the command `undo`.
 #[derive(Clone, Debug, Default)]
 #[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct ProtectedFacts {
@@ -88,7 +88,7 @@ pub enum Preliminary {
     /// The records of the published Secret lag behind the sources, or behind this version of the
     /// operator. This state is up to date.
     OutdatedRecords(Box<RolloutState>),
-    /// The candidate has independent values that the sources no longer have, or that are rejected.
+    /// The candidate has values that the sources no longer have, or that must not go on alone.
     UnwantedCandidate,
     /// A change of the inputs shows in no file, and is stored. The next run will know that.
     InputsStored,

@@ -5,7 +5,7 @@
 pub enum Rule {
     /// The records of the published Secret lag behind the sources, or behind this version.
     RecordsOutdated,
-    /// The candidate has independent values that the sources no longer have, or that are rejected.
+    /// The candidate has values that the sources no longer have, or that must not go on alone.
     CandidateUnwanted,
     /// A change of the inputs shows in no file, and has just been stored.
     InputsStored,
@@ -19,7 +19,7 @@ pub enum Rule {
     Suspended,
     /// The operator does not look at the protected workload.
     ProtectionRefused,
-    /// A person rolls the change of a protected workload back.
+    /// A person rolls the last change back.
     Undone,
     /// The release of a protected workload begins or ends its trial or its halt.
     ReleaseAdvances,

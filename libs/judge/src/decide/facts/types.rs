@@ -13,6 +13,7 @@ use crate::observed::{Log, ObservedCandidate, ObservedHead, PublishedHead, Versi
 
 /// The content that the layers produce.
 #[derive(Clone, Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Desired {
     /// The files.
     pub bundle: Bundle,
@@ -29,8 +30,12 @@ pub struct Desired {
     pub keeps_rollback: bool,
     /// Which of the sources' changes it has.
     pub extent: Extent,
-    /// Whether it differs from the published content only in independent values.
+    /// Whether it differs from the published content only in values that are meant for the pods of
+    /// every pod spec, so that it never comes with a release.
     pub is_rotation: bool,
+    /// Whether it differs from the published content only in Secrets, independent or not. That is
+    /// known only if the inputs of the published content are stored.
+    pub changes_only_secrets: bool,
     /// The undo in another config that has led to this content.
     pub undo: Option<Undo>,
 }
@@ -40,7 +45,8 @@ pub struct Desired {
 pub struct Undo {
     /// When that config published the undo.
     pub at: Timestamp,
-    /// The hashes of earlier contents that differ from the desired one only in independent values.
+    /// The hashes of earlier contents that differ from the desired one only in Secrets and
+    /// independent values.
     pub alike: Vec<String>,
 }
 
@@ -69,6 +75,7 @@ impl Desired {
             keeps_rollback: false,
             extent: Extent::Whole,
             is_rotation: false,
+            changes_only_secrets: false,
             undo: None,
             bundle,
         }
@@ -340,6 +347,18 @@ pub enum RestoreReason {
     HeadLost,
     /// The published revision has failed.
     Rejected(Verdict),
+}
+
+impl RestoreReason {
+    /// Whether a person has asked for the older content, by a pin, `undo` or `abort`.
+    #[must_use]
+    pub fn is_by_person(&self) -> bool {
+        match self {
+            Self::Pinned => true,
+            Self::Rejected(verdict) => verdict.cause == RollbackCause::Aborted,
+            Self::InvalidLayers(_) | Self::HeadLost => false,
+        }
+    }
 }
 
 /// Why the desired state cannot be reached.

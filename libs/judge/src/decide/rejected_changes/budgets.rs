@@ -64,6 +64,11 @@ pub enum Occasion<'a> {
         /// Whether the last try of that content had this password.
         was_tried: bool,
     },
+    /// A password has failed without a rejected edit.
+    LonePassword {
+        /// Whether the edit had failed together with this password just before.
+        was_tried: bool,
+    },
     /// A workload of pods with fixed content got a new template at this time.
     NewTemplate(Timestamp),
     /// Pods without a template have been replaced.
@@ -126,6 +131,7 @@ impl Unit {
             (Self::Password, Occasion::Password { content, was_tried }) => {
                 was_tried && content.is_retried
             }
+            (Self::Password, Occasion::LonePassword { was_tried }) => was_tried,
             (Self::Replacement, Occasion::NewTemplate(at)) => {
                 at.as_second() < rollback.at.as_second()
             }

@@ -1,5 +1,7 @@
 //! Keeps a rollback in force when the content that has the rejected change gets another identity.
 
+use std::collections::BTreeSet;
+
 use quorate_crds::{ContentStanding, RejectedContent, RolledBack};
 
 use super::{RejectedChanges, of_revision};
@@ -30,7 +32,7 @@ impl RejectedChanges<'_> {
         self.insert(RejectedContent { rollback, ..first });
     }
 
-    /// The same for content that has newer independent values. The pods go on to those values, so
+    /// The same for content that has newer values. The pods go on to those values, so
     /// their health no longer shows whether the rollback was right, and the blame becomes final.
     pub fn carry_over_values(&mut self, rollback: &RolledBack, hash: &str) {
         self.reject_again(rollback);
@@ -39,6 +41,15 @@ impl RejectedChanges<'_> {
             if rejected.standing == ContentStanding::Blamed {
                 rejected.standing = ContentStanding::Final;
                 rejected.alternative = None;
+            }
+        }
+    }
+
+    /// Moves the blame from an edit that has another digest now to these parts.
+    pub fn carry_over_parts(&mut self, earlier: &str, present: &BTreeSet<String>) {
+        for rejected in &mut self.state.health.rejected_parts {
+            if rejected.parts.contains(earlier) {
+                rejected.parts.clone_from(present);
             }
         }
     }

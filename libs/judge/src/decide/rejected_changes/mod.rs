@@ -1,7 +1,7 @@
 //! Owns what the published Secret records of rejected changes.
 //!
 //! [`RejectedChanges`] alone writes the last rollback, the rejected contents, the rejected sources
-//! of a protected workload, and the rejected parts of a config with an independent source. It has
+//! of a protected workload, and the rejected parts of a config with stored inputs. It has
 //! four operations:
 //!
 //! | Operation | When |

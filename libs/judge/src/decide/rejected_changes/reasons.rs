@@ -73,7 +73,7 @@ impl ReturnRule {
             Reason::OnlyOldPodsRejected        => (OnceFor(PodSpec),       SIDECAR,    Refusal, true,  "only the pods that a release replaces had rejected it"),
             Reason::NewPodsCannotStart         => (OnceFor(PodSpec),       SIDECAR,    Refusal, true,  "the new pods of a release cannot start without it"),
             Reason::NewPodsRecovered           => (OnceFor(Release),       SIDECAR,    Refusal, false, "the new pods of its release have recovered with it"),
-            Reason::PasswordNeedsIt            => (OnceFor(Password),      SIDECAR,    Refusal, false, "a new password can reach the pods of its release only together with it"),
+            Reason::PasswordNeedsIt            => (OnceFor(Password),      CONFIG,     Refusal, false, "a new password may reach the pods only together with it"),
             Reason::PodsReplaced               => (OnceFor(Replacement),   CONFIG,     Refusal, true,  "the pods whose checks had refused it have been replaced"),
             Reason::Unknown                    => (Retries(0),             ALL,        Failure, false, "another version of the operator has seen a reason for it"),
         };

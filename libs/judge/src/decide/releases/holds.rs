@@ -119,9 +119,11 @@ impl Publication<'_> {
             }
             Some(content) if content.hash == head.hash => {
                 let was_spared = rollout_of(self.spec).strategy == Strategy::Canary;
-                // A Secret that is part of the release is for its new pods, unless it is
-                // independent.
-                let secrets_of = (!self.spec.has_independent_source()).then_some(head.revision);
+                // A Secret that is part of the release is for its new pods. An independent one
+                // that was rotated meanwhile is for the old pods too.
+                let has_own_secrets = !self.spec.has_independent_source()
+                    || before.rollout_state.health.deploy_brings_values;
+                let secrets_of = has_own_secrets.then_some(head.revision);
                 for spec in &mut release.predecessors {
                     if self.is_forced {
                         spec.follow_published();

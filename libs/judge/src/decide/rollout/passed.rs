@@ -144,7 +144,9 @@ pub fn open_trial(
         archived_as(before, log)
     };
     let is_untried = match head.restored {
-        Some(_) if is_pin => !passed.is_some_and(|passed| was_good(&head.hash, passed, log)),
+        Some(_) if is_pin || inputs.protected.is_undone => {
+            !passed.is_some_and(|passed| was_good(&head.hash, passed, log))
+        }
         Some(source) => is_open(before) && passed.is_none_or(|passed| source > passed),
         None => {
             head.rollout_state.baking_since.is_some() || was_cut_short(head) || had_no_pod(head)

@@ -5,9 +5,12 @@ use quorate_resolve::{ProblemKind, Problems};
 
 use super::{decide_content, without_head::last_running};
 use crate::{
-    decide::facts::{
-        Action, BlockReason, Decision, DecisionInput, Extent, NoOpReason, RestoreReason, Rule,
-        rollout_of,
+    decide::{
+        facts::{
+            Action, BlockReason, Decision, DecisionInput, Extent, NoOpReason, RestoreReason, Rule,
+            rollout_of,
+        },
+        verdict::Case,
     },
     observed::ObservedHead,
 };
@@ -99,6 +102,10 @@ pub(super) fn pinned(context: &DecisionInput<'_>) -> Option<Action> {
             available: context.log.keys().copied().collect(),
         })
     })
+}
+
+pub(super) fn undone(context: &DecisionInput<'_>) -> Option<Action> {
+    Case::new(context, context.head()?).undo()
 }
 
 pub(super) fn rollout_invalid(context: &DecisionInput<'_>) -> Option<Action> {

@@ -51,6 +51,7 @@ const BEFORE_CONTENT: &[Entry] = &[
 const CONTENT: &[Entry] = &[
     One(Rule::RolloutOverruled, candidate::overruled),
     One(Rule::Pinned, holds::pinned),
+    One(Rule::Undone, holds::undone),
     One(Rule::RolloutInvalid, holds::rollout_invalid),
     Group(candidate::decide),
     Group(|context| bake::decide(context, context.published()?)),

@@ -56,16 +56,6 @@ pub fn state_event(
     Some(draft.build(config, now))
 }
 
-/// The warning that a pin keeps a later change from the pods. The conditions do not show that.
-#[must_use]
-pub fn pin_warning(config: &DistributedConfig, told: &Told, now: Timestamp) -> Option<Event> {
-    let shown = shown_account(config);
-    let step = occasion(&told.account);
-    let is_held = told.account.has_change_behind_pin() && told.account.state == WorkloadState::Held;
-    let draft = Draft::warning(0, Reason::Pinned.as_str(), &told.conditions.message).of_step(&step);
-    (is_held && shown.is_none_or(|shown| occasion(shown) != step)).then(|| draft.build(config, now))
-}
-
 /// Identifies a state of one try of one change.
 #[must_use]
 pub fn occasion(account: &Account) -> String {

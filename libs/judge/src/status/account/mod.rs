@@ -27,8 +27,8 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube_core::ResourceExt;
 use quorate_crds::{
-    Account, ChangeOutcome, DistributedConfig, PinEffect, RolledBack, WorkloadChange,
-    WorkloadState as State,
+    Account, ChangeOutcome, DistributedConfig, DistributedConfigSpec, PinEffect, RolledBack,
+    WorkloadChange, WorkloadState as State,
     head::{Head, hex},
 };
 use sha2::{Digest, Sha256};
@@ -39,10 +39,13 @@ use self::{
     waits::Wait,
 };
 pub use self::{
-    events::{occasion, pin_warning, routine_note, state_event, taken_back},
+    events::{occasion, routine_note, state_event, taken_back},
     history::changed_source,
 };
-use super::{ConditionSet, MAX_MESSAGE_BYTES, requests, shown_account, truncated, whole_seconds};
+use super::{
+    ConditionSet, MAX_MESSAGE_BYTES, conditions::stalled, requests, shown_account, truncated,
+    whole_seconds,
+};
 use crate::{
     Reason,
     decide::facts::{RolloutInputs, Times},
@@ -62,6 +65,23 @@ pub struct Told {
     pub without_output: Option<String>,
     /// The time after which the status is outdated, even if nothing happens.
     pub recheck_after: Option<Duration>,
+}
+
+impl Told {
+    /// Stalls a config whose pin or suspension keeps a later change from the pods, because the
+    /// deploy of that change would otherwise succeed without effect. `has_later_change` says
+    /// whether the sources have a change that no rollout has begun with.
+    fn with_stall(mut self, spec: &DistributedConfigSpec, has_later_change: bool) -> Self {
+        let is_held = match spec.pin {
+            Some(_) => self.account.has_change_behind_pin(),
+            None => has_later_change,
+        };
+        let ConditionSet { ready, reason, .. } = self.conditions;
+        if is_held && ready == Some(true) && matches!(reason, Reason::Pinned | Reason::Suspended) {
+            self.conditions = stalled(reason, self.conditions.message);
+        }
+        self
+    }
 }
 
 /// Derives from a state the parts of the status that all configs and workloads have in common.

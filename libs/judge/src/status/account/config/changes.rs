@@ -46,7 +46,7 @@ impl<'a> Changes<'a> {
     pub fn has_written(&self) -> bool {
         let written = self.facts.written;
         let last = self.all.first().and_then(|last| last.to.as_ref());
-        // Independent values change the inputs while an edit is stuck. The edit must not be listed
+        // New values change the inputs while an edit is stuck. The edit must not be listed
         // again for each value, so it is also recognized by its own digest.
         let stuck = self.facts.independence().filter(|found| found.lacks_edit);
         let stuck = stuck.and_then(|found| found.edit.as_deref());

@@ -11,7 +11,7 @@ use quorate_resolve::{
 use super::{Facts, shared_origins::maps_with};
 use crate::{
     Key,
-    observed::{LastWrite, SourceChange, config_ref, versioned},
+    observed::{LastWrite, SourceChange, config_ref, kubectl_name as name, versioned},
     status::{
         account::history::{MAX_NAMES, note_change_cause, waiting},
         truncated,
@@ -209,25 +209,4 @@ fn last_write(facts: &Facts<'_>, source: &SourceRef) -> Option<LastWrite> {
         None => facts.config,
     };
     Some(SourceChange::of(config, "DistributedConfig")?.last_write())
-}
-
-/// Names an object as kubectl takes it.
-fn name(
-    SourceRef {
-        kind,
-        namespace,
-        name,
-    }: &SourceRef,
-    config: &Key,
-) -> String {
-    let kind = match kind {
-        SourceKind::DistributedConfig => "dcfg",
-        SourceKind::ConfigMap => "configmap",
-        SourceKind::Secret => "secret",
-    };
-    if *namespace == config.namespace {
-        format!("{kind}/{name}")
-    } else {
-        format!("{kind}/{name} -n {namespace}")
-    }
 }

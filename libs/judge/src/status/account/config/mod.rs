@@ -33,7 +33,7 @@ use crate::{
     Reason,
     decide::{
         ApplyOutcome, Desired,
-        facts::{Progress, RolloutInputs, rollout_of},
+        facts::{Progress, RolloutInputs, rollout_of, words::name_list},
         pods::Victims,
         rollout::passed,
         verdict::good,
@@ -170,7 +170,34 @@ impl Facts<'_> {
             uses: uses::files(self, &reading, &readers),
             ..builder.begin(subject)
         };
-        builder.finish_with_pods(account, self.head(), &self.wait(&reading, &readers))
+        builder
+            .finish_with_pods(account, self.head(), &self.wait(&reading, &readers))
+            .with_stall(&self.config.spec, self.has_untried_change())
+    }
+
+    /// Whether what was written is neither published, nor a candidate, nor rolled back.
+    fn has_untried_change(&self) -> bool {
+        let written = self.written;
+        let is_proposed = (self.snapshot.active_rollout())
+            .is_some_and(|active| written.is(&active.proposal.hash, active.inputs.as_ref()));
+        let is_rejected =
+            (self.rollback()).is_some_and(|last| written.is(&last.hash, last.inputs.as_ref()));
+        !self.is_published() && !is_proposed && !is_rejected && !written.is_unknown()
+    }
+
+    /// Says so if a later change waits for the correction of an undone edit.
+    fn behind_undo(&self, changes: &[WorkloadChange]) -> Option<String> {
+        let undone = self.head()?.rollout_state.health.undone_edit.as_ref()?;
+        let is_other = |name: &String| !undone.sources.contains_key(name);
+        let mut names = changes.first()?.sources.iter().map(|source| &source.name);
+        let has_other_change = names.any(|name| is_other(name) && !name.starts_with("secret/"));
+        has_other_change.then(|| {
+            format!(
+                "later edits wait until the undone change in {} is corrected, or until {}",
+                name_list(undone.sources.keys().map(String::as_str)),
+                self.command("retry")
+            )
+        })
     }
 
     /// What the state waits for, if it is a wait.
@@ -379,6 +406,7 @@ impl Facts<'_> {
             refused_pods::note(self.config, self.inputs, reading),
             readers.strangers(),
             secrets::waiting(self, reading, changes.first()),
+            self.behind_undo(changes),
             uses::awaited(self),
             users::trial(self, reading.state == State::Failing),
         ];

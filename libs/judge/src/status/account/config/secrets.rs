@@ -1,12 +1,12 @@
 //! Names the Secrets whose new values wait for another change.
 
 use quorate_crds::WorkloadChange;
-use quorate_resolve::{SourceKind, inputs::Input};
+use quorate_resolve::inputs::Input;
 
 use super::{Facts, Reading};
 use crate::decide::facts::words::name_list;
 
-/// The note about those Secrets, with the field that would let them pass. `last` is the change that
+/// The note about those Secrets, with the reason why they cannot pass. `last` is the change that
 /// the sources have.
 pub(super) fn waiting(
     facts: &Facts<'_>,
@@ -28,41 +28,22 @@ pub(super) fn waiting(
     let is_stored = facts
         .independence()
         .is_some_and(|found| found.edit.is_some());
+    let is_pinned = |input: &Input| spec.pin.is_some() && !input.is_independent;
     let is_waiting = |input: &Input| {
-        let object = input
-            .object()
-            .filter(|object| waiting.contains(&object.to_string()));
-        object.is_some_and(|object| {
-            if input.is_independent {
-                !is_stored
-            } else {
-                object.kind == SourceKind::Secret
-            }
-        })
+        let is_listed = (input.object()).is_some_and(|of| waiting.contains(&of.to_string()));
+        is_listed && !input.belongs_to_edit() && (!is_stored || is_pinned(input))
     };
-    let all: Vec<_> = Input::all(facts.config)
-        .into_iter()
-        .filter(is_waiting)
-        .collect();
+    let mut all = Input::all(facts.config);
+    all.retain(is_waiting);
     let names: Vec<_> = all.iter().map(Input::name).collect();
-    let first = all.first()?;
-    let place = first
-        .layer
-        .as_ref()
-        .map_or("its item of filesFrom".into(), |layer| {
-            format!("layer {layer}")
-        });
-    let reason = if first.is_independent {
-        "`independent` takes effect with the next change that is published, because the inputs of \
-         the present files are not stored"
-            .to_owned()
+    let reason = if !spec.has_passing_source() {
+        "a Secret passes other changes only if each configRef has a `file`"
+    } else if is_pinned(all.first()?) {
+        "only a source with `independent: true` passes a pin"
     } else {
-        format!(
-            "if it suits any content, `independent: true` on {place} lets it pass the next time"
-        )
+        "it can pass other changes only after the next one is published, because the inputs of the \
+         present files are not stored"
     };
-    Some(format!(
-        "the new value of {} waits too; {reason}",
-        name_list(names.iter().map(String::as_str))
-    ))
+    let names = name_list(names.iter().map(String::as_str));
+    (!all.is_empty()).then(|| format!("the new value of {names} waits too; {reason}"))
 }

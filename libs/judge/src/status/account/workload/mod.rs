@@ -124,7 +124,10 @@ impl Facts<'_> {
             history,
             ..builder.begin(subject)
         };
-        builder.finish_with_pods(account, Some(self.head), &self.wait(&reading))
+        let has_later_change = (self.lacking()).any(|of| of.hold != Some(Hold::Rejected));
+        builder
+            .finish_with_pods(account, Some(self.head), &self.wait(&reading))
+            .with_stall(&self.config.spec, has_later_change)
     }
 
     /// What the state waits for, if it is a wait.

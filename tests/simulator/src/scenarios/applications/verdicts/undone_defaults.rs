@@ -79,7 +79,21 @@ pub fn run(stage: &mut Stage<'_>) -> Outcome {
             stage.world.api("Pod").delete(&pod);
         }
     }
-    apply(stage.world, "defaults", &json!({"pin": {"revision": 1}}));
+    if dice::chance(0.5) {
+        apply(stage.world, "defaults", &json!({"pin": {"revision": 1}}));
+    } else {
+        let status = &stage.world.get("DistributedConfig", "defaults")["status"];
+        let undone = format!(
+            "{}/{}",
+            status["revision"],
+            status["hash"].as_str().unwrap()
+        );
+        let command = json!({"metadata": {"annotations": {names::UNDO: undone}}});
+        stage
+            .world
+            .api("DistributedConfig")
+            .apply("defaults", command);
+    }
     production_gets(stage, 3, 10)?;
     require!(
         published(stage.world, "web", "password") == password,
