@@ -8,7 +8,6 @@ spec:
   files:
   - {path: app.env}
   access: {serviceAccounts: [default]}
-  rollout: {strategy: Canary}
 ---
 apiVersion: apps/v1
 kind: Deployment

@@ -17,7 +17,6 @@ spec:
       server { listen 8080; return 200 "{{ value }}"; }
   - {path: password, secretKeyRef: {name: site, key: password}}
   access: {serviceAccounts: [web]}
-  rollout: {strategy: Canary}
 ---
 apiVersion: v1
 kind: ServiceAccount

@@ -13,7 +13,6 @@ spec:
   selector:
     matchLabels: {app: web}
   rollout:
-    strategy: Canary
     steps:
     - selector: {matchLabels: {track: canary}}
     - {zones: [eu-west-1a], pods: 50%}

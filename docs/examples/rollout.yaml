@@ -9,4 +9,4 @@ spec:
     inline: {format: 1, disk: shared}
   files:
   - path: app.yaml
-  rollout: {strategy: Canary, stepBakeTime: 2s}
+  rollout: {stepBakeTime: 2s}

@@ -45,7 +45,7 @@ pub(super) async fn decide_run(
     loop {
         let mut inputs = RolloutInputs {
             relisted,
-            is_rotation: desired.as_ref().is_ok_and(|new| new.is_rotation),
+            changes_only_secrets: desired.as_ref().is_ok_and(|new| new.changes_only_secrets),
             preliminary: preliminary.clone(),
             has_awaited_trial: (snapshot.head())
                 .is_some_and(|head| polling::has_awaited_trial(store, config, head)),

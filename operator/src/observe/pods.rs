@@ -140,7 +140,7 @@ pub fn rollout_inputs(
         restarted_workloads: (restarts.iter())
             .map(|restart| restart.workload.name.clone())
             .collect(),
-        is_rotation: false,
+        changes_only_secrets: false,
         replicas,
         notified_revisions,
         is_held: is_held && workload.is_some(),

@@ -129,8 +129,8 @@ async fn a_password_passes_a_bad_edit(cluster: &Cluster, is_plain: bool) {
     let values = json!({"password": "first", "follows": !is_plain});
     let mut release = install(cluster, is_plain, &values);
     assert_eq!(release.deploy(&json!({"value": "bad"})).is_ok(), is_plain);
-    // What is written within a minute may belong together.
-    tokio::time::sleep(Duration::from_secs(65)).await;
+    // What is written within 5 s may belong together.
+    tokio::time::sleep(Duration::from_secs(6)).await;
     release.kubectl(r#"patch secret login -p {"stringData":{"password":"second"}}"#);
     release.until_all_have("password", "second").await;
     let value = if is_plain { "bad" } else { "one" };

@@ -16,7 +16,6 @@ spec:
   access:
     serviceAccounts: [{{ .Release.Name }}]
   rollout:
-    strategy: Canary
     stepBakeTime: {{ .Values.stepBakeTime }}
   # Flux and Argo CD skip an unchanged object, and would read the verdict of the change before.
   headTemplate:

@@ -46,7 +46,7 @@ spec:
   {{- end }}
   {{- end }}
   access: {serviceAccounts: [{{ $name }}]}
-  rollout: {strategy: Canary, stepBakeTime: 30s}
+  rollout: {stepBakeTime: 30s}
 {{- end }}
 ---
 apiVersion: v1

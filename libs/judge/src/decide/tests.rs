@@ -119,7 +119,7 @@ fn inputs() -> RolloutInputs {
         defaults: Defaults::default(),
         starting_workloads: BTreeSet::new(),
         restarted_workloads: BTreeSet::new(),
-        is_rotation: false,
+        changes_only_secrets: false,
         restarts: RestartOutcome::NoWorkloads,
         last_restart_age: None,
         template_changed_at: None,

@@ -326,7 +326,7 @@ impl Fleet {
             defaults: Defaults::default(),
             starting_workloads: BTreeSet::new(),
             restarted_workloads: BTreeSet::new(),
-            is_rotation: false,
+            changes_only_secrets: false,
             restarts: match self.restarted_at {
                 None => RestartOutcome::NoWorkloads,
                 Some(at) if at > self.now => RestartOutcome::Unfinished,

@@ -101,7 +101,8 @@ fn takes_last_pod(scenario: &Scenario, history: &History) -> bool {
     scenario.workload.replicas > 1 && moments.windows(2).any(is_taken)
 }
 
-/// An eviction needs a cause, and a password that comes early is none.
+/// An eviction needs a cause, and a password that comes early is none. Pods that have never served
+/// may end together, since that costs no capacity.
 fn judge_ending(history: &History, ending: &Ending) -> Option<Violation> {
     let mut earlier = (history.occurrences.iter()).filter(|earlier| earlier.at < ending.at);
     let has_cause = earlier.any(|earlier| match earlier.event {
@@ -114,7 +115,10 @@ fn judge_ending(history: &History, ending: &Ending) -> Option<Violation> {
         return Some(Violation::NeedlessEviction { pod });
     }
     let ended = endings::ended_pod(history, ending)?;
-    endings::is_beside_another(history, ending, ended)
+    let past = history.protected.between(history.began, ending.at);
+    let mut views = past.iter().flat_map(|moment| &moment.pods);
+    let has_served = views.any(|view| view.is_same_pod(ended) && view.serves());
+    (has_served && endings::is_beside_another(history, ending, ended))
         .then_some(Violation::TwoPodsEndedAtOnce { pod })
 }
 

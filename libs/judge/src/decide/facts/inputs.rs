@@ -121,7 +121,7 @@ pub struct RolloutInputs {
     /// The names of the workloads that the config restarts for each change.
     pub restarted_workloads: BTreeSet<String>,
     /// Whether the desired content differs from the published one only in values of Secrets.
-    pub is_rotation: bool,
+    pub changes_only_secrets: bool,
     /// The reports of the living pods, by pod uid.
     pub replicas: BTreeMap<String, ReplicaReport>,
     /// By pod uid, the published revision that the operator announced to pods without a sidecar.

@@ -60,7 +60,7 @@ fn crashes_roll_an_immediate_change_back_unless_all_pods_may_fail() {
 
 #[test]
 fn a_step_does_not_pass_while_a_hook_fails_unless_only_secrets_have_changed() {
-    for (has_hook_worked, is_rotation, passes) in [
+    for (has_hook_worked, changes_only_secrets, passes) in [
         (false, false, false),
         (true, false, false),
         (true, true, false),
@@ -68,11 +68,11 @@ fn a_step_does_not_pass_while_a_hook_fails_unless_only_secrets_have_changed() {
     ] {
         let mut web = Web::new(&Value::Null);
         let canary = web.write("new").apply_candidate().first_canary();
-        web.desired.is_rotation = is_rotation;
+        web.desired.changes_only_secrets = changes_only_secrets;
         let reload = &mut web.inputs.replicas.get_mut(&canary).unwrap().reload;
         (reload.error, reload.has_hook_worked) = (Some("501".into()), has_hook_worked);
         assert_eq!(web.after(1).after(61).published() == "new", passes);
-        if !is_rotation {
+        if !changes_only_secrets {
             (0..11).for_each(|_| _ = web.after(60));
             assert!(web.is_rolled_back());
         } else if !passes {

@@ -62,7 +62,7 @@ impl Web {
         interpret(&mut inputs, &self.spec, Some(&self.head));
         let starting = self.inputs.pods.starting();
         inputs.starting_workloads = starting.map(|pod| pod.workload.clone()).collect();
-        inputs.is_rotation = self.desired.is_rotation;
+        inputs.changes_only_secrets = self.desired.changes_only_secrets;
         inputs.victims = self.head.rollout_state.health.victims.clone();
         inputs
     }
