@@ -2,6 +2,7 @@
 //! current ones with what a later version may write.
 
 mod compression;
+mod defaults;
 mod helm_upgrade;
 
 use std::{

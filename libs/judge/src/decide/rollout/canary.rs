@@ -99,8 +99,9 @@ fn tally<'a>(
     };
     let timed_out = inputs.seen_since(active.since) >= Times::REPORT_TIMEOUT;
     let awaits_hooks = inputs.seen_since(active.since) < rollout.progress_deadline().seconds();
-    let needs_every_hook =
-        inputs.defaults.heeds_health(active.proposal.revision) && !inputs.changes_only_secrets;
+    let needs_every_hook = !inputs.defaults.tolerates_all
+        && !inputs.defaults.began_earlier(active.proposal.revision)
+        && !inputs.changes_only_secrets;
     let (matches, victims) = (
         among.matcher(),
         Victims::of(inputs).filter(|victims| victims.obstacle().is_some()),

@@ -74,7 +74,9 @@ pub fn passes(spec: &DistributedConfigSpec, head: &Head, inputs: &RolloutInputs)
         return false;
     }
     let is_forced = inputs.control.force_promote == Some(head.revision);
-    if !has_trial(rollout) || is_forced || is_for_no_pods(spec, inputs) {
+    let needs_no_pod =
+        is_for_no_pods(spec, inputs) && !inputs.defaults.began_earlier(head.revision);
+    if !has_trial(rollout) || is_forced || needs_no_pod {
         return true;
     }
     let of_steps = rollout.steps.iter().filter_map(|step| step.bake_time).max();
