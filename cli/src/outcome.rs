@@ -134,6 +134,9 @@ fn is_starting_pods(config: &DistributedConfig) -> bool {
             WorkloadState::RollingOut => true,
             WorkloadState::Waiting => has_no_ready_pod,
             WorkloadState::Failing => has_no_ready_pod && !were_unhealthy,
+            WorkloadState::Stable => {
+                has_no_ready_pod && !were_unhealthy && !account.pods.is_empty()
+            }
             _ => false,
         }
     })

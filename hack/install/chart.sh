@@ -1,4 +1,4 @@
-# shellcheck shell=bash disable=SC2154 # the other parts of install.sh set its variables
+# shellcheck shell=bash disable=SC2154,SC2034 # it shares its variables with the other parts of install.sh
 # How install.sh installs the chart, and checks the result.
 
 NAMESPACE=quorate-system

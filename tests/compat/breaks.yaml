@@ -1,6 +1,10 @@
 # What this checkout breaks on purpose since the latest release, and new rules that break nothing.
 # docs/development/compatibility.md explains both lists.
 breaks:
+- step: to each config whose changes must reach all pods
+  findings: ['crd DistributedConfig/v1alpha1 spec rollout strategy: default is now "Canary"']
+- step: where a change must stay although pods fail with it
+  findings: ["* output `lint -f objects.yaml` warnings *: is gone"]
 - step: In scripts that call the plugin
   findings:
   - "command kubectl-quorate completions: is gone"
@@ -31,6 +35,8 @@ breaks:
   - "command quorate-operator --nudge-pods: is gone"
 - step: If your manifests contain the sidecar's container
   findings: ["command quorate-sidecar --hook-seconds: is gone"]
+- step: Remove the flag `--canary`
+  findings: ["command * adopt --canary: is gone"]
 - step: Look for pods that have the annotation
   findings: ["annotation quorate.io/injection: is gone"]
 - step: In your own alerts and dashboards

@@ -53,7 +53,9 @@ def omissions(entry: Break, found: set[str], steps: list[str]) -> Iterator[str]:
         lost = own - NOW_DEFAULT
         yield from (f"stored data needs this: {one}" for one in lost if STORED.fullmatch(one))
         for name in {one.removesuffix(GONE).split()[-1] for one in own if one.endswith(GONE)}:
-            if not re.search(rf"(?<![a-zA-Z]){re.escape(name)}(?![a-zA-Z])", shown):
+            is_named = re.search(rf"(?<![a-zA-Z]){re.escape(name)}(?![a-zA-Z])", shown)
+            # An item of a list has only a number.
+            if not is_named and not name.isdigit():
                 yield f"the upgrade step with the words {entry.step!r} does not name `{name}`"
 
 

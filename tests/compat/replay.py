@@ -171,6 +171,7 @@ def main(build: Path, crds: Path, file: Path) -> None:
         for pod in "ab":
             programs.start_sidecar(pod)
         replay.finish_the_rollout()
+        replay_defaults.keep_immediate()
         replay.count()
         replay.receive()
         replay.pass_the_lock_on()

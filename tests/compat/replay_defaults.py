@@ -1,6 +1,6 @@
 """The part of replay.py that continues from the objects of record_defaults.py."""
 
-from cluster import NAMESPACE, Programs, expect
+from cluster import NAMESPACE, Programs, expect, get, kubectl
 from facts import Json
 from record_defaults import (
     CONFIGS,
@@ -30,10 +30,23 @@ def are_among(objects: dict[str, Json]) -> bool:
     return f"/registry/quorate.io/distributedconfigs/{NAMESPACE}/shortest" in objects
 
 
+def keep_immediate() -> None:
+    """Follows the upgrade step for configs without rules, except for the shortest one."""
+    for config in get("dcfg")["items"]:
+        name = config["metadata"]["name"]
+        if "rollout" not in config["spec"] and name != "shortest":
+            patch = '{"spec": {"rollout": {"strategy": "Immediate"}}}'
+            kubectl("patch", f"dcfg/{name}", "--type=merge", f"--patch={patch}")
+
+
 def change_the_shortest(programs: Programs) -> None:
-    """The next change is revision 3, so the upgrade has published nothing."""
+    """The next change has a canary. It is revision 3, so the upgrade has published nothing."""
     until_colors(programs, "shortest", "green", "green")
+    until_applied("shortest", 2, pods=2)
     set_value("configmap/shortest", "color", "blue")
+    until_colors(programs, "shortest", "blue", "green")
+    until_status("shortest", phase="Progressing")
+    programs.plugin("promote shortest")
     until_colors(programs, "shortest", "blue", "blue")
     until_status("shortest", revision=3)
 

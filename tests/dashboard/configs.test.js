@@ -147,9 +147,9 @@ chapter("a user who may not read the files can still act", async () => {
   await shows(page, /^Change rolled back$/, ".title .phase");
 });
 
-chapter("without a health gate, a change that crashes the pods is failing", async () => {
+chapter("a change that is kept although it crashes the pods is failing", async () => {
   await visit({ url });
-  await configure({ rollout: undefined });
+  await configure({ rollout: { strategy: "Immediate", maxRejected: "100%" } });
   await resize(1);
   await reaches("Up to date", "good", ["Undo"]);
   const { items } = await shop.call("GET", "Pod", "");

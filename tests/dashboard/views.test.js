@@ -157,8 +157,10 @@ chapter("a confirmation does not pass to another candidate", async () => {
 });
 
 chapter("history has diffs and authors, and rolls back", async () => {
-  await shop.apply("Secret", "checkout-db", { stringData: { password: `${PASSWORD}-2` } });
+  await shop.plugin("retry checkout");
   await shows(page, /6 is the candidate/);
+  await shop.apply("Secret", "checkout-db", { stringData: { password: `${PASSWORD}-2` } });
+  await shows(page, /7 is the candidate/);
   const response = page.waitForResponse(/diff/);
   await go(page, `${route}/history`);
   await shows(page, /- size: 16 \+ size: 48 .*db.env changed values from a Secret are not shown/);
@@ -166,11 +168,11 @@ chapter("history has diffs and authors, and rolls back", async () => {
   const preview = page.waitForResponse(/preview/);
   await act(
     "Promote",
-    /Revision 6.* remaining steps are skipped/,
+    /Revision 7.* remaining steps are skipped/,
     /\+ size: 48 .*db.env changed values from a Secret/,
   );
   assert(!(await (await preview).text()).includes(PASSWORD));
-  await shows(page, /Revision 6 current .*Revision 1 .*helm \(.*size: 48/);
+  await shows(page, /Revision 7 current .*Revision 1 .*helm \(.*size: 48/);
   await audit(page);
   await page.getByRole("button", { name: /^Revision 1 / }).click();
   await act("Roll back to 1", /Pinned to revision 1/, /- size: 48 \+ size: 16/);

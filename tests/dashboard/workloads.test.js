@@ -170,16 +170,12 @@ test("the verdict from before a command is not shown as its answer", async () =>
 test("a workload links to the configs that its sidecars read", async () => {
   await simple(shop, "flags", { size: 1 });
   const configs = [
-    { name: "flags", state: "Stable", message: "up to date; it has no health gate" },
+    { name: "flags", state: "Stable", message: "up to date" },
     { name: "gone", message: "it does not exist" },
   ];
   await stage(shop, "reader", { ...SAMPLES.stable, configs });
   await visit("reader");
-  await shows(
-    page,
-    /^flags · Up to date; it has no health gate gone · It does not exist$/,
-    fact("Configs"),
-  );
+  await shows(page, /^flags · Up to date gone · It does not exist$/, fact("Configs"));
   assert.deepEqual(await violations(page), []);
   await page.getByRole("link", { name: "flags" }).click();
   await shows(page, /^\S+ \/ flags Up to date/);

@@ -8,7 +8,7 @@ metadata:
     quorate.io/config: web
 spec:
   initContainers:
-  - {name: files, image: "example.com:5000/quorate/quorate-sidecar:0.5.0", restartPolicy: Always}
+  - {name: files, image: "example.com:5000/quorate/quorate-sidecar:stable", restartPolicy: Always}
   containers:
   - {name: web, image: nginx}
   volumes:

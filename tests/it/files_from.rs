@@ -98,7 +98,8 @@ async fn a_pod_follows_200_maps_in_20_namespaces() {
     let operator = operator(&env, &teams).await;
     let sidecar = env.pod_with_sidecar("grafana", "web", &[]).await;
     let spec = format!(
-        "{{filesFrom: [{{configMaps: {{{SELECTOR}, namespaces: ['*']}}}}], compression: Gzip}}"
+        "{{filesFrom: [{{configMaps: {{{SELECTOR}, namespaces: ['*']}}}}], compression: Gzip, \
+         rollout: {{strategy: Immediate}}}}"
     );
     let began = Instant::now();
     env.apply(&env.config("web", &spec));

@@ -73,6 +73,7 @@ fn new_env(cluster: &Cluster) -> TestEnv<'_> {
 fn publish(env: &TestEnv<'_>, port: u16) {
     let spec = json!({
         "layers": [{"name": "base", "inline": {"port": port}}], "files": [{"path": "app.yaml"}],
+        "rollout": {"strategy": "Immediate"},
     });
     let config = json!({"apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig", "metadata": {"name": "web"}, "spec": spec});
     env.apply(&config.to_string());

@@ -366,7 +366,7 @@ async fn only_listed_accounts_read_new_revisions() {
         env.config(
             "web",
             &format!(
-                "{{{inline}, freshness: {{maxAge: 3s}}, access: {{serviceAccounts: [{accounts}]}}}}"
+                "{{{inline}, rollout: {{strategy: Immediate}}, freshness: {{maxAge: 3s}}, access: {{serviceAccounts: [{accounts}]}}}}"
             ),
         )
     };

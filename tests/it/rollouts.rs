@@ -437,7 +437,10 @@ async fn impossible_rollouts_are_rejected_or_reported() {
             "strategy: Canary, steps: [{pods: 1}], gates: [{name: a, http: {url: 'http://x'}, secretRef: {name: s}}]",
             "require an https:// url",
         ),
-        ("onChange: Finish", "onChange requires strategy"),
+        (
+            "strategy: Immediate, onChange: Finish",
+            "onChange requires strategy",
+        ),
         (
             "bakeTime: 1m, gates: [{name: a, tcp: {port: 1, send: a}}]",
             "send requires contains",

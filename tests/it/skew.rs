@@ -27,6 +27,8 @@ use quorate_harness::{
 };
 use serde_json::json;
 
+const IMMEDIATE: &str = "rollout: {strategy: Immediate}";
+
 async fn cluster() -> Arc<Cluster> {
     static CLUSTER: Shared<Cluster> = Shared::new();
     let start = || async {
@@ -144,7 +146,7 @@ async fn rollouts_survive_an_upgrade_and_a_downgrade() {
             .unwrap();
     };
     let mut running = operator(&env, &old).await;
-    env.apply(&config(&env, 1, ""));
+    env.apply(&config(&env, 1, IMMEDIATE));
     let _pods = (pod(&env, "old", &old).await, pod(&env, "new", &new).await);
     applied(&env, 1, 1).await;
 
@@ -181,7 +183,7 @@ async fn a_sidecar_takes_over_the_volume_of_an_older_one() {
     let (new, cluster) = (new_build(), cluster().await);
     let env = TestEnv::new(&cluster);
     let mut running = operator(&env, &new).await;
-    env.apply(&config(&env, 1, ""));
+    env.apply(&config(&env, 1, IMMEDIATE));
     let (uid, hook) = (env.pod("a", "web"), env.path("hook"));
     let (file, go) = (env.path("a/web/f.yaml"), env.path("go"));
     let script = format!(
@@ -203,7 +205,7 @@ async fn a_sidecar_takes_over_the_volume_of_an_older_one() {
         .unwrap();
 
     // The hook has not answered about the second revision when its sidecar ends.
-    env.apply(&config(&env, 2, ""));
+    env.apply(&config(&env, 2, IMMEDIATE));
     env.file("a/web/f.yaml", "x: 2\n").await;
     older.process.kill();
     running.process.kill();
@@ -222,7 +224,7 @@ async fn a_later_versions_objects_are_left_and_followed() {
     let (build, cluster) = (new_build(), cluster().await);
     let env = TestEnv::new(&cluster);
     let _operator = operator(&env, &build).await;
-    env.apply(&config(&env, 1, ""));
+    env.apply(&config(&env, 1, IMMEDIATE));
     let _pod = pod(&env, "a", &build).await;
     env.reason("web", "Published").await;
 
@@ -252,7 +254,7 @@ async fn a_later_versions_objects_are_left_and_followed() {
         .unwrap();
     env.file("a/web/f.yaml", "x: later\n").await;
 
-    env.apply(&config(&env, 3, ""));
+    env.apply(&config(&env, 3, IMMEDIATE));
     let message = env.reason("web", "Unsupported").await;
     assert!(message.contains(names::ROLLOUT), "{message}");
     assert_eq!(secrets.get("web.quorate").await.unwrap(), written);

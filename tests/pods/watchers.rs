@@ -151,6 +151,7 @@ impl<'a> TestApp<'a> {
                 ],
                 "access": {"serviceAccounts": ["web"]},
                 "selector": {"matchLabels": {"app": "web"}},
+                "rollout": {"strategy": "Immediate"},
             },
         }));
     }

@@ -621,19 +621,17 @@ mod tests {
                 });
             }))
         };
-        for immediate in [None, Some(Strategy::Immediate)] {
-            let failure = of(immediate).unwrap_err();
-            assert_eq!(failure.exit, Exit::Error);
-            assert!(
-                failure
-                    .message
-                    .starts_with("DistributedConfig shop/web cannot be paused"),
-                "{failure}"
-            );
-            assert!(failure.message.contains("spec.suspend: true"), "{failure}");
-        }
-        for asks in [Strategy::Quorum, Strategy::Canary] {
-            assert!(matches!(of(Some(asks)), Ok(PatchPlan::Merge(_))), "{asks}");
+        let failure = of(Some(Strategy::Immediate)).unwrap_err();
+        assert_eq!(failure.exit, Exit::Error);
+        assert!(
+            failure
+                .message
+                .starts_with("DistributedConfig shop/web cannot be paused"),
+            "{failure}"
+        );
+        assert!(failure.message.contains("spec.suspend: true"), "{failure}");
+        for asks in [None, Some(Strategy::Quorum), Some(Strategy::Canary)] {
+            assert!(matches!(of(asks), Ok(PatchPlan::Merge(_))), "{asks:?}");
         }
     }
 

@@ -587,12 +587,12 @@ mod tests {
                 "{strategy}"
             );
         }
-        // Immediate is the default.
+        // Canary is the default.
         let status = StatusView::of(&config_with(&|c| {
             pause(c, Strategy::Immediate);
             c.spec.rollout = None;
         }));
-        assert_eq!(status.paused, PauseState::Ignored);
+        assert_eq!(status.paused, PauseState::Active);
     }
 
     #[test]

@@ -377,7 +377,7 @@ mod tests {
                 "spec.sharedWith[0]: \"A\" does not match ",
             ),
             (
-                "files: [{path: a}], rollout: {steps: [{pods: 1}]}",
+                "files: [{path: a}], rollout: {strategy: Quorum, steps: [{pods: 1}]}",
                 "spec.rollout: steps require strategy Canary",
             ),
             (

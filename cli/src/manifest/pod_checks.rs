@@ -49,7 +49,7 @@ pub fn check(manifests: &Manifests, allow_missing: bool) -> PodFindings {
     let templates: Vec<_> = manifests.others.iter().flat_map(Template::all_of).collect();
     let mut found = PodFindings::default();
     for template in &templates {
-        checker.admission(template, &mut found);
+        Checker::admission(template, &mut found);
         found.warnings.extend(checker.unknown_configs(template));
         found.warnings.extend(ignored_settings(template));
         for config in checker.beside(template.owner) {
@@ -125,7 +125,7 @@ impl Checker<'_> {
     }
 
     /// Runs injection as the cluster would.
-    fn admission(&self, template: &Template<'_>, found: &mut PodFindings) {
+    fn admission(template: &Template<'_>, found: &mut PodFindings) {
         let mut pod = template.pod.clone();
         let label = &template.pod["metadata"]["labels"][LABEL];
         if label.is_boolean() {

@@ -82,11 +82,6 @@ pub struct AdoptArgs {
     #[arg(long, conflicts_with = "plain")]
     pub allow_shared_account: bool,
 
-    /// Also let the config try each change on a few pods of the workload first, unless it has a
-    /// rollout or a selector.
-    #[arg(long, conflicts_with = "plain")]
-    pub canary: bool,
-
     /// Change the workload, which replaces its pods, instead of printing the change.
     #[arg(long)]
     pub apply: bool,

@@ -97,7 +97,7 @@ pub enum Command {
     Dashboard(DashboardArgs),
     /// Go back to the content of an earlier revision, and stay there until unpin.
     Rollback(RollbackArgs),
-    /// Roll back the last change of content, but no pod spec. A config is then pinned.
+    /// Roll back the last change of content, but no pod spec.
     Undo(UndoArgs),
     /// Return to the current content after a rollback.
     Unpin(ConfigFollowArgs),

@@ -567,6 +567,8 @@ async fn a_pause_without_effect_fails() {
     let env = TestEnv::start("pause").await;
     env.patch_spec(json!({"rollout": null, "selector": null}))
         .await;
+    env.patch_spec(json!({"rollout": {"strategy": "Immediate"}}))
+        .await;
     let output = env.run("pause web").await;
     assert_eq!(
         (output.code, env.control_annotations().await.paused),

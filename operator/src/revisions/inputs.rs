@@ -160,6 +160,13 @@ impl InputHistory<'_> {
         }
         let secret = inputs.to_secret(self.config, hash, snapshot.highest.saturating_add(1));
         let (secret, key) = (secret.ok_or(InputsError::TooLarge)?, self.key(hash));
+        // New content rarely has inputs, and its publication waits, so no read comes first.
+        if self.cached(hash).is_none() {
+            match self.create(&key, &secret, inputs).await {
+                Err(error) if error.code() == Some(409) => {}
+                created => return Ok(created?),
+            }
+        }
         match self.get(&key).await? {
             Some(other) if !has_type(&other) => return Err(InputsError::Taken(key.name)),
             Some(other) => {
@@ -171,10 +178,19 @@ impl InputHistory<'_> {
             }
             None => {}
         }
+        Ok(self.create(&key, &secret, inputs).await?)
+    }
+
+    async fn create(
+        self,
+        key: &Key,
+        secret: &Secret,
+        inputs: &StoredInputs,
+    ) -> Result<(), ApiError> {
         let (secrets, params) = (self.secrets(), PostParams::default());
         let created = call(
             || format!("create Secret {key}"),
-            secrets.create(&params, &secret),
+            secrets.create(&params, secret),
         );
         self.cache(&created.await?, inputs);
         Ok(())

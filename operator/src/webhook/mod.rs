@@ -87,7 +87,7 @@ impl Webhook {
             .with_context(|| format!("--webhook-listen {listen}: cannot listen there"))?;
         let installation = warnings::Installation {
             namespace: objects.namespace.clone(),
-            protected: operator.store.protections.kinds.to_vec(),
+            protected: operator.store.protections.kinds.clone(),
         };
         let rotation = Arc::new(Rotation::new(objects, &operator.health));
         let tls = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))

@@ -260,10 +260,14 @@ mod tests {
     #[test]
     fn objects_of_any_shape_are_admitted() {
         let metadata = json!({"annotations": {"quorate.io/config": "web"}});
-        for spec in [json!(1), json!({"template": "x"}), json!({"containers": 1})] {
+        for (spec, expected) in [
+            (json!(1), "the pod's spec cannot be read"),
+            (json!({"template": "x"}), "[]"),
+            (json!({"containers": 1}), "the pod's spec cannot be read"),
+        ] {
             let object = json!({"metadata": metadata, "spec": spec});
             let found = warnings(&object, &[]);
-            assert!(found.contains("the pod's spec cannot be read"), "{found}");
+            assert!(found.contains(expected), "{found}");
         }
     }
 }

@@ -128,7 +128,10 @@ async fn a_renewal_behind_a_typo_is_named() {
         shop.report("a", 1, "Rejected").await;
         assert_eq!(waiting(&shop), json!(["ConfigMap shop/site"]));
         issue(&shop, 3001).await;
-        shop.report("a", 1, "Rejected").await;
+        // The renewal is tried by itself, and then together with the edit.
+        for _ in 0..2 {
+            shop.report("a", 1, "Rejected").await;
+        }
         drop(operator);
         let _operator = shop.operator().await;
         shop.shows(
@@ -143,6 +146,7 @@ async fn a_renewal_behind_a_typo_is_named() {
         }
         assert_eq!(shop.head().revision, 1, "no mixture is published");
         site(&shop, "{}").await;
+        issue(&shop, 3002).await;
         shop.report("a", 1, "Staged").await;
         shop.shows("Ready", "True");
         shop.shows("SourcesPublished", "absent");

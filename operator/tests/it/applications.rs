@@ -53,7 +53,7 @@ async fn a_refused_reload_rolls_a_vote_back() {
 
 #[tokio::test(start_paused = true)]
 async fn hooks_that_are_due_or_broken_are_shown() {
-    let (shop, _operator) = running(json!({})).await;
+    let (shop, _operator) = running(json!({"strategy": "Immediate"})).await;
     shop.set(2).await;
     report(&shop, 1, "Staged", ("reloadingRevision", json!(2))).await;
     assert_eq!(shop.status("web")["pods"]["pending"], 1);
@@ -81,12 +81,12 @@ async fn a_canary_names_the_reload_that_it_waits_for() {
 
 #[tokio::test(start_paused = true)]
 async fn quick_changes_starve_a_canary_visibly() {
-    let (shop, _operator) = running(json!({"strategy": "Canary"})).await;
+    let (shop, _operator) = running(json!({"onChange": "Supersede"})).await;
     for x in 2..=7 {
         shop.set(x).await;
         shop.shows(
             "Ready",
-            if x < 5 {
+            if x < 6 {
                 "RolloutProgressing"
             } else {
                 "RolloutStarved"

@@ -158,11 +158,12 @@ async fn gates_of_a_namespace_take_turns() {
 
 #[tokio::test(start_paused = true)]
 async fn many_pods_get_a_window_for_their_reports() {
-    for (rollout, window) in [
+    for (mut rollout, window) in [
         (json!({}), 2),
         (json!({"progressDeadline": "4s"}), 1),
         (json!({"bakeTime": "4s"}), 1),
     ] {
+        rollout["strategy"] = json!("Immediate");
         let shop = Shop::new();
         shop.change("web", |spec| spec["rollout"] = rollout).await;
         let _operator = shop.operator().await;

@@ -74,7 +74,11 @@ async fn the_head_is_the_first_call_of_a_change() {
 
 #[tokio::test(start_paused = true)]
 async fn a_changed_source_adds_one_read() {
-    for (collection, kind) in [(MAPS, "configMapRef"), (SECRETS, "secretRef")] {
+    // The content of a Secret is published only after its inputs are stored.
+    for (collection, kind, before) in [
+        (MAPS, "configMapRef", &["get base"][..]),
+        (SECRETS, "secretRef", &["get base", "post secrets"]),
+    ] {
         let shop = Shop::new();
         set_base(&shop, collection, "YWFh").await;
         shop.change("web", |spec| spec["layers"] = base_layer(kind))
@@ -82,7 +86,10 @@ async fn a_changed_source_adds_one_read() {
         let _operator = shop.operator().await;
         shop.report("a", 1, "Applied").await;
         let calls = calls(&shop, set_base(&shop, collection, "YmJi")).await;
-        assert_eq!(calls[..2], ["get base", "put web.quorate"]);
+        assert_eq!(
+            calls[..=before.len()],
+            [before, &["put web.quorate"]].concat()
+        );
     }
 }
 

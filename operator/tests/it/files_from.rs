@@ -281,8 +281,11 @@ async fn a_config_that_selects_can_be_waited_for() {
 #[tokio::test(start_paused = true)]
 async fn compression_waits_for_pods_that_cannot_read_it() {
     let shop = shop_with(ApiServer::default(), boards(&[])).await;
-    shop.change("web", |spec| spec["compression"] = json!("Gzip"))
-        .await;
+    shop.change("web", |spec| {
+        spec["compression"] = json!("Gzip");
+        spec["rollout"] = json!({"strategy": "Immediate"});
+    })
+    .await;
     board(&shop, "shop", "m", &"1".repeat(600_000));
     let _operator = shop.operator().await;
     for pod in ["old", "plain"] {

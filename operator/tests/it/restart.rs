@@ -24,7 +24,7 @@ fn config(x: &str) -> Value {
         "metadata": {"name": "web", "namespace": "shop", "generation": 1},
         "spec": {
             "layers": [{"name": "a", "inline": {"x": x}}], "files": [{"path": "f.yaml"}],
-            "selector": {"matchLabels": {"app": "web"}}
+            "selector": {"matchLabels": {"app": "web"}}, "rollout": {"strategy": "Immediate"}
         }
     })
 }

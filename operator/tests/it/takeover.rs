@@ -137,6 +137,7 @@ async fn urgent_configs_come_first() {
         "source",
         "older status",
         "lost head",
+        "observation",
         "control",
     ];
     let fail_overs = [("canary", true), ("source", true)];
@@ -147,16 +148,23 @@ async fn urgent_configs_come_first() {
     {
         let rollout = match case {
             "canary" => json!({"strategy": "Canary", "steps": [{"pods": 1, "bakeTime": "5m"}]}),
-            _ => json!({}),
+            _ => json!({"strategy": "Immediate"}),
         };
         let (shop, leader) = shop(rollout).await;
         if case == "bake time" {
-            shop.change("web", |spec| spec["rollout"] = json!({"bakeTime": "5m"}))
-                .await;
+            shop.change("web", |spec| {
+                spec["rollout"] = json!({"strategy": "Immediate", "bakeTime": "5m"});
+            })
+            .await;
         }
         put_map(&shop, "own", "two");
         pass(3).await;
-        let gap = || match case {
+        let end_observation = || {
+            shop.api.edit(&format!("{CONFIGS}/web"), |web| {
+                web["status"]["history"][0]["time"] = json!("2026-01-01T00:00:00Z");
+            });
+        };
+        let disturb = || match case {
             "rejection" => shop.put_report("a", 1, "Rejected"),
             "source" => put_map(&shop, "own", "three"),
             "older status" => {
@@ -167,6 +175,12 @@ async fn urgent_configs_come_first() {
             }
             "lost head" => shop.api.remove(HEAD),
             _ => shop.put_report("a", 2, "Applied"),
+        };
+        let gap = || {
+            if case != "observation" {
+                end_observation();
+            }
+            disturb();
         };
         let (_next, calls) = replace(&shop, leader, has_standby, gap).await;
         let runs = runs_before_web(&calls);
@@ -195,7 +209,7 @@ async fn a_canary_is_followed_while_first_runs_wait() {
 #[tokio::test(start_paused = true)]
 async fn unchanged_configs_only_list_their_pods() {
     for has_standby in [false, true] {
-        let (shop, leader) = shop(json!({})).await;
+        let (shop, leader) = shop(json!({"strategy": "Immediate"})).await;
         let (_next, calls) = replace(&shop, leader, has_standby, || {}).await;
         let pods = count(&calls, "list pods");
         assert!(
@@ -221,7 +235,7 @@ async fn unchanged_configs_only_list_their_pods() {
 #[tokio::test(start_paused = true)]
 async fn without_the_lists_each_config_is_read() {
     for fault in [Fault::Status(500), Fault::Ignored] {
-        let (shop, leader) = shop(json!({})).await;
+        let (shop, leader) = shop(json!({"strategy": "Immediate"})).await;
         let fails = move |call: &Call| call.query.contains("%2Fhead").then_some(fault);
         let (_next, calls) = replace(&shop, leader, false, || shop.api.inject_faults(fails)).await;
         assert_eq!(count(&calls, "get c"), 2 * OTHERS, "{fault:?}");
@@ -230,7 +244,7 @@ async fn without_the_lists_each_config_is_read() {
 
 #[tokio::test(start_paused = true)]
 async fn a_standby_trusts_nothing_that_its_watch_missed() {
-    let (shop, leader) = shop(json!({})).await;
+    let (shop, leader) = shop(json!({"strategy": "Immediate"})).await;
     stall_watches(&shop, &["secrets", "configmaps"]);
     let damaged = format!("{SECRETS}/c1.quorate");
     let gap = || {
@@ -249,7 +263,7 @@ async fn a_standby_trusts_nothing_that_its_watch_missed() {
 async fn no_revision_is_assessed_by_a_lagging_watch() {
     let entry = format!("{SECRETS}/{}", names::revision_name("web", 1));
     for case in ["report", "log entry", "control"] {
-        let (shop, leader) = shop(json!({})).await;
+        let (shop, leader) = shop(json!({"strategy": "Immediate"})).await;
         stall_watches(&shop, &["secrets", "configreplicas"]);
         let gap = || match case {
             "report" => shop.put_report("a", 1, "Rejected"),
@@ -270,7 +284,7 @@ async fn no_revision_is_assessed_by_a_lagging_watch() {
 
 #[tokio::test(start_paused = true)]
 async fn access_that_changed_in_the_gap_is_repaired() {
-    let (shop, leader) = shop(json!({})).await;
+    let (shop, leader) = shop(json!({"strategy": "Immediate"})).await;
     let [lost, widened, revoked] = ["roles/c1", "rolebindings/c2", "rolebindings/c3"]
         .map(|name| format!("{RBAC}/{name}.quorate"));
     let gap = || {

@@ -33,7 +33,7 @@ fn apply(server: &ApiServer, key: &str, mut layer: Value) {
         "apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig",
         "metadata": {"name": name, "namespace": namespace, "generation": generation},
         "spec": {"layers": [layer], "files": [{"path": "a.json"}],
-            "selector": {"matchLabels": {"app": name}}},
+            "selector": {"matchLabels": {"app": name}}, "rollout": {"strategy": "Immediate"}},
         "status": old["status"],
     });
     server.put(&configs(namespace), config);

@@ -50,7 +50,7 @@ async fn a_new_leader_goes_on_counting_the_failures_of_a_gate() {
             "name": "up", "http": {"url": "https://127.0.0.1/"}, "secretRef": {"name": "absent"},
             "failureLimit": 2,
         });
-        let rollout = json!({"bakeTime": "1h", "gates": [gate]});
+        let rollout = json!({"strategy": "Immediate", "bakeTime": "1h", "gates": [gate]});
         shop.change("web", |spec| spec["rollout"] = rollout).await;
         let operator = shop.operator().await;
         shop.report("a", 1, "Applied").await;

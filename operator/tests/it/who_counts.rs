@@ -9,7 +9,7 @@ use crate::support::shop::{PODS, Shop};
 async fn restored(fate: &str, has_selector: bool) -> String {
     let shop = Shop::new();
     shop.change("web", |spec| {
-        spec["rollout"] = json!({"maxRejected": 0});
+        spec["rollout"] = json!({"strategy": "Immediate", "maxRejected": 0});
         if !has_selector {
             spec["selector"] = json!(null);
         }

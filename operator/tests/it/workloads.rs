@@ -174,13 +174,12 @@ async fn configs_that_change_together_share_a_restart() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unavailable_workload_rolls_the_config_back() {
-    unavailable_workload(json!({"strategy": "Canary", "steps": [{"pods": 1}]})).await;
+    unavailable_workload(json!({"strategy": "Immediate"})).await;
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "the nightly tests repeat the test of a Canary with the other strategies"]
+#[ignore = "the nightly tests repeat the test with a vote"]
 async fn an_unavailable_workload_rolls_any_strategy_back() {
-    unavailable_workload(json!({})).await;
     unavailable_workload(json!({"strategy": "Quorum"})).await;
 }
 
@@ -469,7 +468,7 @@ async fn the_deadline_counts_from_the_last_progress() {
     for (updated, published) in [([1, 2, 3, 4], "r2 x: 2"), ([1, 0, 1, 0], "r3 x: 1")] {
         let shop = Shop::with_deployments(&["one"]);
         shop.change("web", |spec| {
-            spec["rollout"] = json!({"progressDeadline": "40s"});
+            spec["rollout"] = json!({"strategy": "Immediate", "progressDeadline": "40s"});
         })
         .await;
         let _operator = shop.restarter().await;

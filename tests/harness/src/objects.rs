@@ -27,7 +27,7 @@ use crate::{cluster::client, wait::DEADLINE};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The supported resources: kubectl's name, group, version and kind.
-const RESOURCES: [(&str, &str, &str, &str); 16] = [
+const RESOURCES: [(&str, &str, &str, &str); 17] = [
     ("acceptor", "quorate.io", "v1alpha1", "Acceptor"),
     ("crep", "quorate.io", "v1alpha1", "ConfigReplica"),
     ("cq", "quorate.io", "v1alpha1", "ClusterQuorum"),
@@ -48,6 +48,7 @@ const RESOURCES: [(&str, &str, &str, &str); 16] = [
         "RoleBinding",
     ),
     ("secret", "", "v1", "Secret"),
+    ("service", "", "v1", "Service"),
     ("statefulset", "apps", "v1", "StatefulSet"),
 ];
 

@@ -25,12 +25,13 @@ fn deprecated_values_render_as_their_successors() {
 
 #[test]
 fn the_notes_name_the_successor_of_a_value() {
+    const INJECTION: &str = "quorate-injection-namespaces";
     let (helm, command) = (Helm::new(None).unwrap(), ["install", "--dry-run=client"]);
     let output = install(&helm, &command, &["--set=injection.enabled=false"]).unwrap();
     assert!(output.contains("injection.enabled is now injection.mode"));
-    assert!(!output.contains("kind: Mutating"));
+    assert!(!output.contains(INJECTION));
     let control = install(&helm, &command, &[]).unwrap();
-    assert!(control.contains("kind: Mutating") && !control.contains("values are deprecated"));
+    assert!(control.contains(INJECTION) && !control.contains("values are deprecated"));
 }
 
 #[test]

@@ -76,7 +76,8 @@ async fn both_injectors_choose_the_hook_alike() {
     let parameters = format!("--params={}", file.display());
     let by_probe = pod("by-probe", &[("config", "web"), ("startup", "probe")]);
     let mut cases = table();
-    cases.retain(|(name, _, expected)| sidecar(expected).is_some() && name != "injected");
+    cases
+        .retain(|(name, _, expected)| sidecar(expected).is_some() && !name.starts_with("injected"));
     cases.push(("by-probe".into(), by_probe, Value::Null));
     let mut with_probe = Vec::new();
     for (name, manifest, _) in cases {

@@ -15,8 +15,7 @@ async fn import(env: &TestEnv<'_>, manifest: &str) {
     env.apply(manifest);
     let imported = plugin(env, "import configmap/web --apply");
     imported.says(0, "created");
-    imported.says(0, "--config web --canary");
-    imported.says(0, "rollout: {strategy: Canary}");
+    imported.says(0, "--config web");
     env.reason("web", "Published").await;
 }
 
@@ -99,12 +98,6 @@ async fn adoption_survives_the_original_manifest() {
         json!({"quorate.io/config": "web", "quorate.io/volume.web": "config"})
     );
     assert_eq!(accounts(&env), json!(["default"]));
-    let canary =
-        "get dcfg/web -o jsonpath={.spec.rollout.strategy}{.spec.selector.matchLabels.app}";
-    plugin(&env, adopt).says(0, "add --canary");
-    assert_eq!(kubectl(&env, canary).out, "");
-    plugin(&env, &format!("{adopt} --canary --apply")).ok();
-    assert_eq!(kubectl(&env, canary).out, "Canaryweb");
     env.apply(&example());
     plugin(&env, &format!("{adopt} --apply")).ok();
     assert_eq!(template(&env), adopted);

@@ -142,22 +142,42 @@ async fn a_canary_goes_by_place_pauses_and_bakes() {
 async fn a_bake_time_ends_by_itself_or_by_a_person() {
     let fixture = shared().await;
     let env = namespace(&fixture.cluster);
-    publish(&env, "web", 1, "rollout: {bakeTime: 1h}").await;
+    publish(
+        &env,
+        "web",
+        1,
+        "rollout: {strategy: Immediate, bakeTime: 1h}",
+    )
+    .await;
     let _sidecar = env.pod_with_sidecar("a", "web", &[]).await;
-    publish(&env, "web", 2, "rollout: {bakeTime: 1s}").await;
+    publish(
+        &env,
+        "web",
+        2,
+        "rollout: {strategy: Immediate, bakeTime: 1s}",
+    )
+    .await;
     env.until("web", "the pod", |config| {
         config["status"]["pods"]["summary"] == "1/1"
     })
     .await;
     for (x, line, after) in [(3, "undo", 2), (4, "promote --force", 4)] {
-        env.apply(&config(&env, "web", x, "rollout: {bakeTime: 1h}"));
+        env.apply(&config(
+            &env,
+            "web",
+            x,
+            "rollout: {strategy: Immediate, bakeTime: 1h}",
+        ));
         env.reason("web", "RolloutProgressing").await;
         env.file("a/web/f.yaml", &format!("x: {x}\n")).await;
         plugin(&env, &format!("{line} web --wait --timeout 1m")).ok();
         env.file("a/web/f.yaml", &format!("x: {after}\n")).await;
     }
     for (rollout, reason) in [
-        ("gates: [{name: a, podsReady: {}}]", "or a bakeTime"),
+        (
+            "strategy: Immediate, gates: [{name: a, podsReady: {}}]",
+            "or a bakeTime",
+        ),
         ("strategy: Canary, steps: [{}]", "either chooses pods"),
         (
             "strategy: Canary, steps: [{pods: 1, pause: {}}]",

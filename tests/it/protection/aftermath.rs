@@ -283,7 +283,9 @@ async fn the_history_of_layers_is_erased_too() {
         env.until(config, "the second revision", is_second).await;
     }
     let history = ["base.quorate-r1", "user.quorate-r1"];
-    assert_eq!(holders(&env, "made-up"), history);
+    let mut found = holders(&env, "made-up");
+    assert!(found.remove(0).starts_with("base.quorate-i"), "its inputs");
+    assert_eq!(found, history);
     plugin(&env, "erase secret/web", 0, "holds no earlier value");
     assert_eq!(holders(&env, "made-up"), [""; 0]);
     for name in ["other.quorate-r1", "base.quorate-r2"] {

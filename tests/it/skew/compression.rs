@@ -23,7 +23,7 @@ async fn an_old_sidecar_blocks_compression_visibly() {
     env.apply(&env.config(
         "web",
         "{filesFrom: [{configMapRef: {name: a}}, {configMapRef: {name: b, optional: true}}], \
-         compression: Gzip, selector: {matchLabels: {app: web}}}",
+         compression: Gzip, rollout: {strategy: Immediate}, selector: {matchLabels: {app: web}}}",
     ));
     let mut old_sidecar = pod(&env, "old", &old).await;
     let _new_sidecar = pod(&env, "new", &new_build()).await;

@@ -32,7 +32,13 @@ impl Release<'_> {
 
     /// Waits until every pod is ready, and has this text in a file.
     async fn until_all_have(&self, file: &str, text: &str) {
+        let began = Instant::now();
         let check = || async {
+            // A change of a pod makes kubelet refresh its plain volumes, which may take a minute.
+            let seconds = began.elapsed().as_secs();
+            self.kubectl(&format!(
+                "annotate pods -l app=web --overwrite wait={seconds}"
+            ));
             for pod in self.app.pods(self.cluster)? {
                 let path = format!("/etc/web/{file}");
                 let read = ["exec", &pod.name, "-c", "app", "--", "cat", &path];
@@ -89,9 +95,14 @@ async fn deleted_pods_start_on_the_edit(cluster: &Cluster, is_plain: bool) {
     release.close();
 }
 
-async fn pods_that_hang_on_a_bad_edit_are_replaced(cluster: &Cluster) {
-    let release = install(cluster, false, &json!({"replicas": 3}));
-    release.edit("hang");
+/// No running program reads the edit, so it passes its steps unless the pods are deleted first.
+async fn pods_that_hang_on_a_bad_edit_are_replaced(cluster: &Cluster, is_published: bool) {
+    let mut release = install(cluster, false, &json!({}));
+    if is_published {
+        release.deploy(&json!({"value": "hang"})).unwrap();
+    } else {
+        release.edit("hang");
+    }
     release.kubectl("delete pods -l app=web");
     let is_rolled_back = |status: &Value| status["phase"] == "RolledBack";
     release.until_status("the rollback", is_rolled_back).await;
@@ -113,7 +124,7 @@ async fn an_edit_at_zero_replicas_is_published(cluster: &Cluster, is_plain: bool
     release.close();
 }
 
-async fn a_hook_that_has_failed_gets_the_correction(cluster: &Cluster, is_plain: bool) {
+fn a_hook_that_has_failed_gets_the_correction(cluster: &Cluster, is_plain: bool) {
     let values = json!({"migration": "hook", "version": 2});
     let mut release = install(cluster, is_plain, &values);
     release.deploy(&json!({"value": "typo"})).unwrap_err();
@@ -132,6 +143,13 @@ async fn a_password_passes_a_bad_edit(cluster: &Cluster, is_plain: bool) {
     // What is written within 5 s may belong together.
     tokio::time::sleep(Duration::from_secs(6)).await;
     release.kubectl(r#"patch secret login -p {"stringData":{"password":"second"}}"#);
+    if !is_plain {
+        // The password has a trial of its own. The published Secret has it in base64.
+        let published = "jsonpath={.data.password}=c2Vjb25k";
+        release.kubectl(&format!(
+            "wait secret/web.quorate --for={published} --timeout=3m"
+        ));
+    }
     release.until_all_have("password", "second").await;
     let value = if is_plain { "bad" } else { "one" };
     release.until_all_have("value", value).await;
@@ -183,15 +201,16 @@ async fn the_defaults_do_no_worse_than_a_plain_chart() {
                 runtime.block_on(async {
                     an_edit_at_zero_replicas_is_published(cluster, is_plain).await;
                     if !is_plain {
-                        pods_that_hang_on_a_bad_edit_are_replaced(cluster).await;
+                        pods_that_hang_on_a_bad_edit_are_replaced(cluster, false).await;
                     }
                 });
             });
-            scope.spawn(|| {
-                runtime.block_on(a_hook_that_has_failed_gets_the_correction(
-                    cluster, is_plain,
-                ));
-            });
+            scope.spawn(|| a_hook_that_has_failed_gets_the_correction(cluster, is_plain));
+            if !is_plain {
+                scope.spawn(|| {
+                    runtime.block_on(pods_that_hang_on_a_bad_edit_are_replaced(cluster, true));
+                });
+            }
             scope.spawn(|| runtime.block_on(a_password_passes_a_bad_edit(cluster, is_plain)));
             scope.spawn(|| runtime.block_on(a_correction_arrives_after_an_undo(cluster, is_plain)));
         });

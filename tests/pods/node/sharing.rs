@@ -29,7 +29,7 @@ fn service(cluster: &Cluster, reference: &Value, refused: &str, bake_time: &str)
             "files": [{"path": "f.yaml"}, {"path": "shared.yaml", "from": "/shared"}],
             "sharedWith": ["*"], "access": {"serviceAccounts": ["web"]}, "revisionHistoryLimit": 50,
             "selector": {"matchLabels": {"app": "web"}},
-            "rollout": {"bakeTime": bake_time, "gates": [{"name": "ready", "podsReady": {}}]},
+            "rollout": {"strategy": "Immediate", "bakeTime": bake_time, "gates": [{"name": "ready", "podsReady": {}}]},
         }},
         pod,
     ]});

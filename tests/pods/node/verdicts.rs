@@ -113,7 +113,7 @@ async fn gates_ask_the_pods_that_start_under_watch() {
     let Some(cluster) = cluster().await else {
         return;
     };
-    let rollout = "gates: [{name: ready, podsReady: {}}, {name: page, http: {port: 8080, path: /f.yaml, contains: one}}], bakeTime: 1s";
+    let rollout = "strategy: Immediate, gates: [{name: page, http: {port: 8080, path: /f.yaml, contains: one}}], bakeTime: 1s";
     let script =
         format!("cp {FILE} /tmp; httpd -p 8080 -h /tmp; touch /tmp/ready; exec sleep 86400");
     let app = start(&cluster, rollout, &script).await;

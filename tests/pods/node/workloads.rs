@@ -186,7 +186,8 @@ async fn outputs_restart_and_a_bad_start_rolls_back() {
     })
     .await;
 
-    let broken = config.replace("hello", "broken") + "  rollout: {progressDeadline: 5s}\n";
+    let broken = config.replace("hello", "broken")
+        + "  rollout: {strategy: Immediate, progressDeadline: 5s}\n";
     app.apply(&cluster, &broken);
     app.status(&cluster, "the rollback", |status| {
         let restart = &status["restarts"][0];

@@ -99,7 +99,7 @@ async fn files_go_where_and_to_whom_the_pod_says() {
     let nginx = test_app.ready("nginx").await;
     serves(&nginx, 1).await;
     // The example's Canary would take two minutes, and might choose the pod without nginx.
-    let patch = r#"[{"op": "remove", "path": "/spec/rollout"},
+    let patch = r#"[{"op": "add", "path": "/spec/rollout", "value": {"strategy": "Immediate"}},
         {"op": "replace", "path": "/spec/layers/0/inline/value", "value": 2}]"#;
     test_app
         .kubectl(&["patch", "dcfg", "site", "--type=json", "-p", patch])

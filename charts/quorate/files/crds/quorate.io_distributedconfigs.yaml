@@ -533,8 +533,9 @@ spec:
                     independent:
                       description: |-
                         Whether this source suits any content of the others, as a rotating password does. Its new
-                        values then reach the pods while other changes are invalid, held, rolled back or behind a
-                        pin.
+                        values then pass a pin and any change that is stuck, and are offered again if pods refuse
+                        them. Without this field, only a Secret passes a stuck change, unless both were written
+                        together.
                       type: boolean
                     inline:
                       description: Values written in the config itself. A null deletes a value of earlier layers.
@@ -777,7 +778,9 @@ spec:
                 minimum: 1.0
                 type: integer
               rollout:
-                description: How a new revision reaches the pods. By default, all pods get it at once.
+                description: |-
+                  How a new revision reaches the pods. By default, one pod and then half of them try it first,
+                  for at most three minutes in all.
                 properties:
                   bakeTime:
                     description: |-
@@ -1066,7 +1069,8 @@ spec:
                     description: |-
                       How many pods may reject a revision or fail with it: a number, or a percentage of the pods
                       that read this config, rounded down. By default 20% with Immediate, and otherwise 0. With
-                      Quorum, it applies after the publication, and votes do not count towards it.
+                      Quorum, it applies after the publication, and votes do not count towards it. 100% keeps a
+                      change whatever the health of the pods.
                     maximum: 999999.0
                     minimum: 0.0
                     pattern: ^([0-9]{1,6}|[0-9]{1,2}%|100%)$
@@ -1105,7 +1109,7 @@ spec:
                     description: |-
                       Canary: how many pods have the candidate in each step, in increasing order. After the last
                       step, all pods get it. Without steps, one pod and then half of them run it for
-                      stepBakeTime each, under a podsReady gate and a comparison of their error rates.
+                      stepBakeTime each. Every step judges the health of its pods, and compares their error rates.
                     items:
                       description: One step of a Canary.
                       properties:
@@ -1209,11 +1213,11 @@ spec:
                     type: array
                     x-kubernetes-list-type: atomic
                   strategy:
-                    default: Immediate
+                    default: Canary
                     description: |-
-                      Immediate (the default): every pod gets a new revision at once, and too many rejections roll
-                      it back. Quorum: the pods check a candidate and vote, and no pod gets it before a quorum
-                      accepts it. Canary: a few pods, the canary pods, get it first, in steps.
+                      Canary (the default): a few pods, the canary pods, get a new revision first, in steps.
+                      Immediate: every pod gets it at once. Quorum: the pods check a candidate and vote, and no
+                      pod gets it before a quorum accepts it. Under each, pods that fail roll it back.
                     enum:
                     - Immediate
                     - Quorum

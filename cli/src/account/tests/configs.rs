@@ -25,7 +25,7 @@ const STATES: [(&str, u8); 18] = [
     ("reaching-the-pods", 0),
     ("source-missing", 3),
     ("stable", 0),
-    ("suspended", 0),
+    ("suspended", 3),
     ("taken-back", 3),
     ("unchanged", 0),
     ("undone", 0),
@@ -87,7 +87,18 @@ fn each_state_has_the_text_in_its_file() {
 }
 
 #[test]
-fn an_account_changes_no_exit_code_but_that_behind_a_pin() {
+fn a_config_is_not_ready_while_none_of_its_pods_is() {
+    let mut starting = config("stable");
+    let account = starting.status.as_mut().unwrap().account.as_mut().unwrap();
+    account.pods.iter_mut().for_each(|pods| pods.ready = false);
+    assert_eq!(
+        ConfigOutcome::with_applications(&starting),
+        ConfigOutcome::InProgress
+    );
+}
+
+#[test]
+fn an_account_changes_no_exit_code() {
     let exits = |config: &DistributedConfig| {
         (
             ConfigOutcome::with_applications(config).exit().code(),
@@ -98,11 +109,7 @@ fn an_account_changes_no_exit_code_but_that_behind_a_pin() {
         let (with_account, mut plain) = (config(state), config(state));
         plain.status.as_mut().unwrap().account = None;
         assert_eq!(exits(&with_account).0, code, "{state}");
-        assert_eq!(
-            exits(&with_account) == exits(&plain),
-            state != "behind-a-pin",
-            "{state}"
-        );
+        assert_eq!(exits(&with_account), exits(&plain), "{state}");
     }
     assert_eq!(exits(&config("behind-a-pin")).1, Some(Exit::Failed));
 }

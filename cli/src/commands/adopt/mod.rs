@@ -2,9 +2,9 @@
 
 mod account;
 mod advice;
-mod canary;
 mod manager;
 mod release;
+mod release_guard;
 mod source;
 mod template;
 
@@ -137,10 +137,7 @@ async fn plan(cluster: &Cluster, options: &AdoptArgs) -> Result<Plan> {
     }
     drop_needless_label(cluster, &mut plan, what.kind).await;
     access(cluster, &plan, options, has_secrets).await?;
-    if let Some(text) = canary::note(&plan.config, &plan.workload.data, options.canary) {
-        note(&text);
-    }
-    if let Some(advice) = canary::release_advice(&json!(plan.workload), options.canary) {
+    if let Some(advice) = release_guard::advice(&json!(plan.workload)).filter(|_| !options.plain) {
         note(&advice);
     }
     let lost = lost_tokens(&plan.before, &plan.after);
@@ -262,12 +259,7 @@ async fn apply(cluster: &Cluster, plan: &Plan, options: &AdoptArgs) -> Result<Dy
         let grant = |config: &DistributedConfig| Ok(account::grant(config, account));
         patch_config(cluster, &options.config, grant).await?;
     }
-    let updated = update(false).await?;
-    if options.canary {
-        let add = |config: &DistributedConfig| Ok(canary::add(config, &plan.workload.data));
-        patch_config(cluster, &options.config, add).await?;
-    }
-    Ok(updated)
+    Ok(update(false).await?)
 }
 
 /// Adds the volumes that a `StatefulSet` gives to each pod of its template.

@@ -227,24 +227,6 @@ fn restarts_need_a_selector() {
 }
 
 #[test]
-fn own_steps_need_the_gate_for_health() {
-    for (fields, expected) in [
-        ("", &[][..]),
-        (
-            ", steps: [{pods: 1}]",
-            &["warning: DistributedConfig shop/web: a Canary with its own"],
-        ),
-        (
-            ", steps: [{pods: 1}], gates: [{name: a, podsReady: {}}]",
-            &[],
-        ),
-    ] {
-        let rollout = format!("  rollout: {{strategy: Canary{fields}}}\n  restart:");
-        finds(&[("  restart:", &rollout)], "", expected);
-    }
-}
-
-#[test]
 fn gates_that_cannot_fail_get_a_warning() {
     let query = |matcher| {
         format!(
@@ -258,7 +240,7 @@ fn gates_that_cannot_fail_get_a_warning() {
     }
     let at_once = (
         "  selector:",
-        "  rollout: {bakeTime: 1m, gates: [{name: a, metrics: {}}]}\n  selector:",
+        "  rollout: {strategy: Immediate, bakeTime: 1m, gates: [{name: a, metrics: {}}]}\n  selector:",
     );
     finds(
         &[at_once, NO_RESTART, NO_RESTART_ON],

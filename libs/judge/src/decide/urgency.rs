@@ -18,7 +18,8 @@ pub fn is_urgent<'a>(
     };
     let rollout = rollout_of(&config.spec);
     let bake = rollout.bake_time.map_or(0, Span::seconds);
-    let is_observed = (status.history.first()).is_some_and(|newest| {
+    let last_change = (status.history.first()).filter(|_| status.revision > Some(1));
+    let is_observed = last_change.is_some_and(|newest| {
         times
             .observation_after(newest.time.0, bake)
             .covers(now.as_second())

@@ -137,6 +137,14 @@ impl Independence {
         own.map(|value| &value.state)
     }
 
+    /// Whether this Secret has a new value that goes to the pods only with the edit.
+    #[must_use]
+    pub fn goes_with_edit(&self, source: &SourceRef) -> bool {
+        self.values
+            .iter()
+            .any(|value| value.input.object() == Some(source) && value.state == ValueState::Bound)
+    }
+
     /// Whether the edit was rolled back, so that any trial is the trial of a new value.
     #[must_use]
     pub const fn has_rejected_edit(&self) -> bool {

@@ -143,12 +143,20 @@ fn a_rotation_is_no_edit() {
         parts(b"b", b"1", "s"),
     );
     assert!(first.edit == rotated.edit && first.values != rotated.values);
-    assert!(first.edit != moved.edit && first.values == moved.values);
+    assert!(first.edit == moved.edit && first.dependent != moved.dependent);
+    assert_eq!(first.dependent, rotated.dependent);
     assert!(first.all().is_disjoint(&parts(b"a", b"1", "other").all()));
     // Heads store these digests, so they must not change.
+    let stored = &first.all() | &[first.dependent].into();
     assert_eq!(
-        Vec::from_iter(first.all()),
-        ["18bdf3c23593dfa1", "47e476e257414f15", "7a09f72e1e34aceb"]
+        Vec::from_iter(stored),
+        [
+            "18bdf3c23593dfa1",
+            "47e476e257414f15",
+            "49ea9236e8df4738",
+            "7a09f72e1e34aceb",
+            "cd8a5d22d43912ea"
+        ]
     );
 }
 

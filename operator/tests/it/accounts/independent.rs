@@ -200,7 +200,9 @@ async fn a_pin_takes_back_the_edit_and_keeps_the_password() {
     story.set(quorum()).await;
     story.pin(1).await;
     has(&story, 20, "hunter3");
-    story.set(json!({"rollout": null})).await;
+    story
+        .set(json!({"rollout": {"strategy": "Immediate"}}))
+        .await;
     story.rotate("hunter-bad").await;
     reject(&story).await;
     has(&story, 20, "hunter3");
@@ -254,7 +256,7 @@ async fn refused_inputs_cost_no_change_and_free_no_edit() {
 
 #[tokio::test(start_paused = true)]
 async fn a_second_undo_leaves_the_password_on_trial() {
-    let story = independent(json!({"rollout": {"bakeTime": "1m"}})).await;
+    let story = independent(json!({"rollout": {"strategy": "Immediate", "bakeTime": "1m"}})).await;
     let offers_undo = || {
         story
             .account()

@@ -136,10 +136,9 @@ async fn a_waiting_change_erases_no_failure() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rotation_does_not_get_the_blame_for_the_edit_before_it() {
-    let baking =
-        json!({"rollout": {"bakeTime": "3h", "gates": [{"name": "ready", "podsReady": {}}]}});
+    let baking = json!({"rollout": {"strategy": "Immediate", "bakeTime": "3h", "gates": [{"name": "ready", "podsReady": {}}]}});
     for (spec, crashing, is_named) in [
-        (json!({}), &ALL[..], true),
+        (story::keeping(), &ALL[..], true),
         (baking, &[], true),
         (json!({}), &[], false),
     ] {
@@ -156,7 +155,7 @@ async fn a_rotation_does_not_get_the_blame_for_the_edit_before_it() {
 
 #[tokio::test(start_paused = true)]
 async fn a_failure_does_not_end_before_a_new_pod_is_ready() {
-    let story = Story::new(json!({})).await;
+    let story = Story::new(story::keeping()).await;
     story.size(0).await;
     story.follow().await;
     story.crash(&ALL).await;
@@ -249,6 +248,7 @@ async fn an_upgrade_compares_nothing_for_a_config_at_rest() {
 #[tokio::test(start_paused = true)]
 async fn a_held_correction_does_not_hide_failing_pods() {
     let story = Story::new(positive()).await;
+    story.set(story::keeping()).await;
     story.size(1).await;
     story.follow().await;
     story.crash(&ALL).await;
@@ -279,14 +279,8 @@ async fn a_protected_workload_repeats_what_its_configs_say() {
     pass(100).await;
     let told =
         |index: usize| story.shop.status("deployment-app")["account"]["configs"][index].to_string();
-    assert!(
-        told(0).contains("up to date; it has no health gate"),
-        "{}",
-        told(0)
-    );
+    assert!(told(0).contains("up to date"), "{}", told(0));
     assert!(told(1).contains("does not exist"), "{}", told(1));
-    story.set(canary()).await;
-    assert!(!told(0).contains("gate"), "{}", told(0));
     story.size(0).await;
     assert!(
         told(0).contains(SIZE) && told(0).contains("correct the change"),

@@ -103,42 +103,15 @@ async fn a_release_that_can_use_no_files_names_the_way_back_of_its_tool() {
 #[tokio::test(start_paused = true)]
 async fn content_that_came_with_a_release_names_the_way_back_of_both() {
     let story = deployment().await;
-    story.set(json!({"rollout": {}})).await;
+    story
+        .set(json!({"rollout": {"strategy": "Immediate"}}))
+        .await;
     story.size(30).await;
     story.follow().await;
     assert_eq!(story.account().way_back, None);
     start_new_pod(&story).await;
     let way_back = story.account().way_back.unwrap();
     assert!(way_back.contains("pod spec and its files"), "{way_back}");
-}
-
-#[tokio::test(start_paused = true)]
-async fn members_that_wait_for_a_release_neither_pass_nor_fail_their_change() {
-    for (owner, reason) in [
-        ("StatefulSet", "RolloutProgressing"),
-        ("ReplicaSet", "PodsFailing"),
-    ] {
-        let mut story = Story::new(json!({})).await;
-        for name in ALL {
-            story.shop.api.edit(&format!("{PODS}/{name}"), |pod| {
-                set_version(pod, "one");
-                pod["metadata"]["ownerReferences"][0]["kind"] = json!(owner);
-            });
-        }
-        story.restart().await;
-        story.follow().await;
-        story.size(30).await;
-        story.follow().await;
-        story.crash(&ALL).await;
-        let conditions = story.config().status.unwrap().conditions;
-        let ready = conditions.iter().find(|of| of.type_ == "Ready").unwrap();
-        assert_eq!(
-            (&*ready.status, &*ready.reason),
-            ("False", reason),
-            "{:?}",
-            story.shop.head().rollout_state
-        );
-    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -48,7 +48,9 @@ async fn users(story: &Story) -> String {
 /// The wall clock stands almost still, so no bake time ends by itself.
 async fn staging() -> Story {
     let story = Story::new(json!({"revisionHistoryLimit": 1})).await;
-    story.set(json!({"rollout": {"bakeTime": "1m"}})).await;
+    story
+        .set(json!({"rollout": {"strategy": "Immediate", "bakeTime": "1m"}}))
+        .await;
     add_user(&story, "first", tested("web"), json!({})).await;
     story
 }
@@ -183,15 +185,18 @@ async fn two_stages_side_by_side_get_a_warning() {
 
 #[tokio::test(start_paused = true)]
 async fn no_trial_passes_for_lack_of_a_verdict() {
-    for lack in ["no pods", "no gate", "lost head"] {
+    for lack in ["no pods", "kept failure", "lost head"] {
         let story = staging().await;
+        (story.shop)
+            .change("web", |spec| spec["rollout"]["maxRejected"] = json!("100%"))
+            .await;
         story.size(0).await;
         story.follow().await;
         match lack {
             "no pods" => ALL
                 .iter()
                 .for_each(|pod| story.shop.api.remove(&format!("{PODS}/{pod}"))),
-            "no gate" => story.crash(&ALL[..1]).await,
+            "kept failure" => story.crash(&ALL).await,
             _ => story.shop.api.remove(HEAD),
         }
         pass(6).await;
@@ -217,7 +222,7 @@ async fn no_trial_passes_for_lack_of_a_verdict() {
 
 #[tokio::test(start_paused = true)]
 async fn a_first_revision_starts_new_users_and_changes_no_others() {
-    let story = Story::new(json!({"rollout": {"bakeTime": "1m"}})).await;
+    let story = Story::new(json!({"rollout": {"strategy": "Immediate", "bakeTime": "1m"}})).await;
     add_user(&story, "new", tested("web"), json!({})).await;
     has(&story, "new", "size: 20");
     assert!(story.shop.condition("new", "Ready").starts_with("True"));

@@ -11,7 +11,7 @@ use quorate_crds::{
 };
 use serde_json::{Value, json};
 
-use super::story::{ALL, MAPS, Story, canary, positive, quorum};
+use super::story::{ALL, MAPS, Story, canary, keeping, positive, quorum};
 use crate::support::shop::pass;
 
 fn without_chance(value: &mut Value) {
@@ -127,7 +127,9 @@ async fn a_canary_is_paused() {
 #[tokio::test(start_paused = true)]
 async fn a_pod_crashes_within_the_bake_time() {
     let gates = json!([{"name": "ready", "podsReady": {}}]);
-    let story = Story::new(json!({"rollout": {"bakeTime": "3h", "gates": gates}})).await;
+    let story =
+        Story::new(json!({"rollout": {"strategy": "Immediate", "bakeTime": "3h", "gates": gates}}))
+            .await;
     story.size(0).await;
     story.follow().await;
     is_in_file(&story, "baking", Trying, &[Promote, Undo]);
@@ -137,8 +139,8 @@ async fn a_pod_crashes_within_the_bake_time() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_change_without_a_gate_breaks_all_pods() {
-    let story = Story::new(json!({})).await;
+async fn a_change_that_is_kept_breaks_all_pods() {
+    let story = Story::new(keeping()).await;
     story.size(0).await;
     story.follow().await;
     story.crash(&ALL).await;

@@ -231,6 +231,11 @@ pub fn quorum() -> Value {
     json!({"rollout": {"strategy": "Quorum"}})
 }
 
+/// All pods get a change at once, and keep it whatever their health.
+pub fn keeping() -> Value {
+    json!({"rollout": {"strategy": "Immediate", "maxRejected": "100%"}})
+}
+
 pub fn canary() -> Value {
     json!({"rollout": {"strategy": "Canary", "steps": [{"pods": 1, "bakeTime": "3h"}, {"pods": 2}],
         "progressDeadline": "3h", "gates": [{"name": "ready", "podsReady": {}}]}})

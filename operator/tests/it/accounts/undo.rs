@@ -61,7 +61,7 @@ async fn the_edit_of_another_source_does_not_bring_an_undone_edit_back() {
             })
             .await;
         story.follow().await;
-        let before = story.shop.published();
+        let before = story.shop.head().hash;
         size(&story, 400, 1).await;
         let revision = undo(&story).await;
         write(&story, "other", "color: blue", 2).await;
@@ -69,7 +69,7 @@ async fn the_edit_of_another_source_does_not_bring_an_undone_edit_back() {
         (story.shop)
             .change("web", |spec| spec["layers"][0]["inline"]["more"] = json!(1))
             .await;
-        assert_eq!(story.shop.published(), before);
+        assert_eq!(story.shop.head().hash, before);
         story.shop.shows("Stalled", "True RolledBack");
         notes(
             &story,

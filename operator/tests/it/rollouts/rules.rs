@@ -29,7 +29,7 @@ pub fn rules(kind: Rules) -> Rollout {
         {"name": "smoke", "http": {"url": "http://x"}, "interval": "10s", "failureLimit": 1}]);
     let step = |pods| json!({"pods": pods, "bakeTime": bake});
     let mut rules = match kind {
-        Rules::Immediate => json!({}),
+        Rules::Immediate => json!({"strategy": "Immediate"}),
         Rules::Quorum => json!({"strategy": "Quorum"}),
         Rules::Unanimous => json!({"strategy": "Quorum", "quorum": "All"}),
         Rules::ThreeSteps => json!({"strategy": "Canary",
@@ -42,7 +42,7 @@ pub fn rules(kind: Rules) -> Rollout {
             {"pods": 1}, {"zones": ["z0"], "pods": "50%"}, pause, {"zones": ["z1"], "bakeTime": bake}]}),
         Rules::Pauses => json!({"strategy": "Canary", "bakeTime": bake, "gates": gates, "steps": [
             pause, {"pods": 1}, pause, step(json!("50%"))]}),
-        Rules::BakedImmediate => json!({"bakeTime": bake, "gates": gates}),
+        Rules::BakedImmediate => json!({"strategy": "Immediate", "bakeTime": bake, "gates": gates}),
         Rules::BakedQuorum => json!({"strategy": "Quorum", "bakeTime": bake, "gates": gates}),
     };
     rules["progressDeadline"] = json!("5m");

@@ -18,14 +18,16 @@ pub const CHECKS: &[Check<Trace>] = &[
     ("newer-fields-stay", newer_fields_stay),
 ];
 
-/// Only a restore publishes older layers than those of an earlier revision.
+/// Only a restore publishes older layers than those of an earlier revision. A new password may then
+/// go on with the restored layers.
 fn content_forward(trace: &Trace) -> Result<(), String> {
     for layer in ["spec", "source"] {
-        let mut newest = 0;
-        for (at, head) in trace.heads().filter(|(_, head)| head.restored.is_none()) {
-            let edit = values(head)[layer].as_u64().unwrap_or(newest);
-            require!(edit >= newest, "at {at:?}, {layer} {edit} follows {newest}");
-            newest = edit;
+        let (mut newest, mut last) = (0, 0);
+        for (at, head) in trace.heads() {
+            let edit = values(head)[layer].as_u64().unwrap_or(last);
+            let is_in_order = head.restored.is_some() || edit >= newest || edit == last;
+            require!(is_in_order, "at {at:?}, {layer} {edit} follows {newest}");
+            (newest, last) = (newest.max(edit), edit);
         }
     }
     Ok(())

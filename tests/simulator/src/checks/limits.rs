@@ -27,11 +27,11 @@ pub const CHECKS: &[Check<Trace>] = &[
 fn rollback_has_cause(trace: &Trace) -> Result<(), String> {
     for write in trace.transitions() {
         let (before, after) = (&write.before.rollout_state, &write.after.rollout_state);
+        // The rollback of an edit is shown again after the trial of a password.
         let is_new = |revision| {
-            before
-                .rolled_back
-                .iter()
-                .all(|old| old.revision != revision)
+            let of_parts = before.health.rejected_parts.iter();
+            let mut known = (before.rolled_back.iter()).chain(of_parts.map(|of| &of.rollback));
+            known.all(|old| old.revision != revision)
         };
         let Some(last) = after
             .rolled_back

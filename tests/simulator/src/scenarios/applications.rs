@@ -36,8 +36,8 @@ pub fn run(world: &mut World) {
     };
     rollout["progressDeadline"] = "20s".into();
     let is_canary = rollout["strategy"] == "Canary";
-    let is_gated = is_canary || rollout["gates"].is_array();
-    let has_selector = is_gated || rollout["strategy"] == "Quorum";
+    let has_trial = is_canary || rollout["gates"].is_array();
+    let has_selector = has_trial || rollout["strategy"] == "Quorum";
     let selector = has_selector.then(|| json!({"matchLabels": {"app": "web"}}));
     config::create(world, json!({"rollout": rollout, "selector": selector}));
     for _ in 0..3 {
@@ -58,8 +58,8 @@ pub fn run(world: &mut World) {
         world.trace.expect(name, result);
     };
     check("refusal-reverts", &|world| bad_change(world, "refused"));
-    if !is_gated {
-        check("failures-show", &fail_without_a_gate);
+    if !has_trial {
+        check("failures-show", &fail_with_a_kept_change);
         check("late-trouble", &fail_after_the_window);
     } else if is_canary {
         for _ in 0..2 {
@@ -269,8 +269,9 @@ fn fail_after_the_steps(world: &mut World) -> Outcome {
 }
 
 /// Without a gate, content on which pods fail stays. It is shown, and never restored.
-fn fail_without_a_gate(world: &mut World) -> Outcome {
-    world.trace.count("failures without a gate");
+fn fail_with_a_kept_change(world: &mut World) -> Outcome {
+    world.trace.count("failures that are kept");
+    config::patch(world, json!({"rollout": {"maxRejected": "100%"}}));
     let good = config::head(world)?.hash.clone();
     let (quality, reason) = dice::pick(&[("crash", "PodsCrashing"), ("unready", "PodsUnready")]);
     config::edit(world, quality);
@@ -279,7 +280,7 @@ fn fail_without_a_gate(world: &mut World) -> Outcome {
     })?;
     require!(
         values(config::head(world)?)["quality"] == quality,
-        "rolled back without a gate"
+        "rolled back although all pods may fail"
     );
     // Neither the operator nor the pods remember.
     restart_operator(world);
@@ -289,6 +290,7 @@ fn fail_without_a_gate(world: &mut World) -> Outcome {
     }
     world.run_for(Duration::from_secs(20));
     config::edit(world, "refused");
+    config::patch(world, json!({"rollout": {"maxRejected": null}}));
     await_phase(world, 15, "RolledBack")?;
     require!(config::head(world)?.hash == good, "{quality} was restored");
     recover(world)
@@ -297,7 +299,7 @@ fn fail_without_a_gate(world: &mut World) -> Outcome {
 /// Trouble after the window is shown, and changes neither `Ready` nor the last good revision.
 fn fail_after_the_window(world: &mut World) -> Outcome {
     config::edit(world, "good");
-    world.run_for(Duration::from_secs(dice::pick(&[25, 200])));
+    world.run_for(Duration::from_secs(dice::pick(&[625, 800])));
     let (pods, revision) = (live_pods(world), config::head(world)?.revision);
     break_pods(world, &pods, Some("crash"));
     until(world, (310, "condition"), |world| {

@@ -122,10 +122,16 @@ pub fn is_reconciled(world: &World) -> Result<(), String> {
         state.rollout.is_none() && (state.baking_since.is_none() || may_bake),
         "a rollout goes on: {status}"
     );
-    let rolled_back = state
-        .rolled_back
-        .as_ref()
-        .map(|last| world.trace.values(&last.hash));
+    let rolled_back = state.rolled_back.as_ref().map(|last| {
+        let contents = (world.trace.writes.iter()).filter_map(|write| write.content.as_ref());
+        let tried = contents.rev().find(|tried| tried.revision == last.revision);
+        let mut rejected = tried.map_or_else(|| world.trace.values(&last.hash), values);
+        // A later password has gone on without the rejected edit.
+        if published["password"] == desired["password"] {
+            rejected["password"] = desired["password"].clone();
+        }
+        rejected
+    });
     let restart = &status["restarts"][0];
     let pinned = restart["pinned"]
         .as_i64()

@@ -167,8 +167,8 @@ fn approve(world: &mut World) {
     let step = format!("{revision}/{}", candidate["step"]);
     let is_unready = |pod: &Arc<Value>| pod["status"]["conditions"][0]["status"] == "False";
     let (name, value) = if annotation(&config, names::RESUME) != Some(&step) {
-        // Invalid layers come first in the phase.
-        if phase != "Paused" && phase != "Failed" {
+        // An edit that is stuck comes first in the phase, also while a password is on trial.
+        if phase != "Paused" && phase != "Failed" && phase != "RolledBack" {
             return;
         }
         world.trace.note("pause steps resumed", &step);

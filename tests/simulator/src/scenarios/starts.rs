@@ -226,26 +226,20 @@ impl<'a> Team<'a> {
         self.arrives_or_warns()
     }
 
-    /// The first Job gets the change, and a second one of its kind is told of.
+    /// Every Job gets the change.
     fn jobs(&mut self) -> Outcome {
-        let before = self.edit;
         let change = self.write("good", "old");
-        let has_second = dice::chance(0.5);
-        let jobs = [("migrate", change), ("report", before)];
-        for (name, expected) in jobs.into_iter().take(1 + usize::from(has_second)) {
+        for name in ["migrate", "report"].into_iter().take(1 + dice::below(2)) {
             self.world.run_for(dice::up_to(2.0));
             let mut pod = container::injected_pod("web:1", "old", false);
             pod["metadata"]["labels"]["app"] = dice::pick(&["web", "job"]).into();
             self.start_guest(name, pod, ("Job", name))?;
             let found = started_on(self.world, name);
-            require!(found == Some(expected), "{name} has started on {found:?}");
+            require!(found == Some(change), "{name} has started on {found:?}");
         }
         self.ends_on(change, "Published")?;
         let warnings = self.warnings();
-        require!(
-            warnings.contains("Job report") == has_second && !warnings.contains("migrate"),
-            "{warnings}"
-        );
+        require!(!warnings.contains("Job"), "{warnings}");
         Ok(())
     }
 

@@ -39,7 +39,7 @@ fn the_first_seeds_keep_all_promises() {
         "crashes of applications",
         "bad changes rolled back",
         "good changes under disturbances",
-        "failures without a gate",
+        "failures that are kept",
         "probes of stale pods",
         "etcd restored",
         "acceptor lost",

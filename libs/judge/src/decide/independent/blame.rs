@@ -45,9 +45,14 @@ impl Comparison<'_> {
         };
         let present = &published | &written;
         RejectedChanges::of(&mut state).forget_parts(|rejected| {
+            let age = self.now.as_second() - rejected.rollback.at.as_second();
+            // Parts that are missing for a moment must not lose the last rollback.
+            let is_last = before.rolled_back.as_ref().map(|last| last.revision)
+                == Some(rejected.rollback.revision);
+            let has_expired = age >= self.times.memory() && !is_last;
             Some(rejected.rollback.revision) == retry
                 || rejected.parts.is_subset(&published)
-                || (!rejected.parts.is_subset(&present) && room.next().is_none())
+                || (!rejected.parts.is_subset(&present) && (has_expired || room.next().is_none()))
         });
         state.health.pin.take_if(|_| !self.is_pinned);
         if let Some(pin) = &mut state.health.pin {

@@ -38,7 +38,7 @@ impl RejectedChanges<'_> {
         self.reject_again(rollback);
         self.carry_over(rollback.revision, hash);
         for rejected in self.contents_of(rollback.revision) {
-            if rejected.standing == ContentStanding::Blamed {
+            if rejected.standing == ContentStanding::Blamed && rollback.hash != hash {
                 rejected.standing = ContentStanding::Final;
                 rejected.alternative = None;
             }

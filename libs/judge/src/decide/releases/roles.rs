@@ -31,7 +31,7 @@ pub fn describe(inputs: &mut RolloutInputs, rollout: &Rollout, head: &Head) {
                 pod.health.usual = pod
                     .health
                     .usual
-                    .or_else(|| usual_before_turnover(pod, head))
+                    .or_else(|| usual_before_turnover(pod, head));
             }
         }
         if matches!(row.runs, Runs::Files) {
@@ -117,7 +117,16 @@ fn has_rejected_start(pod: &Pod, head: &Head) -> bool {
     let trial = (pod.health.template.as_ref()).and_then(|template| restart_of(template, head));
     let trial = trial.filter(|trial| trial.has_ended && trial.admits(&pod_id(&pod.uid)));
     let of_turnover = || turnover_of(pod, head)?.rejected.as_ref();
-    let hash = trial.map(|trial| &trial.hash).or_else(of_turnover);
+    let has_worked = pod.ready || Exposure { pod, since: 0 }.has_worked();
+    // A change that no program has read passes its steps, and fails at the first starts after them.
+    let of_publication = || {
+        let last = head.rollout_state.rolled_back.as_ref()?;
+        let was_there = pod.health.created_at < last.at.as_second();
+        (head.restored.is_some() && was_there && !has_worked).then_some(&last.hash)
+    };
+    let hash = (trial.map(|trial| &trial.hash))
+        .or_else(of_turnover)
+        .or_else(of_publication);
     let Some(rejected) = hash.and_then(|hash| head.rollout_state.rejected(hash)) else {
         return false;
     };
@@ -126,7 +135,6 @@ fn has_rejected_start(pod: &Pod, head: &Head) -> bool {
         .is_none_or(|cause| Traits::of(cause).is_weak_evidence);
     let has_run_since = (pod.health.start.oldest_run)
         .is_some_and(|started_at| started_at < rejected.rollback.at.as_second());
-    let has_worked = pod.ready || Exposure { pod, since: 0 }.has_worked();
     if has_worked {
         has_run_since && !may_be_outage
     } else {

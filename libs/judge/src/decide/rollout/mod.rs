@@ -223,24 +223,32 @@ pub fn begin(
     Some(ActiveRollout {
         proposal,
         mode,
-        plan: plan(rollout),
+        // The operator before this one must recognize the plan after a downgrade.
+        plan: if inputs.defaults.was_always_judged {
+            plan(rollout)
+        } else {
+            plan(&with_own_gates(rollout))
+        },
         since: inputs.now,
         inputs: None,
         paused: inputs.control.paused,
     })
 }
 
-/// Whether a rollout with this plan runs under these rules. Earlier operators have recorded plans
-/// without the health gate that every config gets.
+fn with_own_gates(rollout: &Rollout) -> Rollout {
+    Rollout {
+        gates: rollout.own_gates().cloned().collect(),
+        ..rollout.clone()
+    }
+}
+
+/// Whether a rollout with this plan runs under these rules. A plan may leave out the health gate
+/// that every config gets.
 #[must_use]
 pub fn is_plan_of(recorded: &str, rollout: &Rollout) -> bool {
     let is_of =
         |rules: &Rollout| recorded == plan(rules) || recorded == quorate_crds::compat::plan(rules);
-    is_of(rollout)
-        || is_of(&Rollout {
-            gates: rollout.own_gates().cloned().collect(),
-            ..rollout.clone()
-        })
+    is_of(rollout) || is_of(&with_own_gates(rollout))
 }
 
 /// A hash that identifies the rules of a rollout.

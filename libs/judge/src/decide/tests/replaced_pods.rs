@@ -124,7 +124,7 @@ fn a_change_on_which_no_pod_starts_is_marked() {
     assert_eq!(gated, marked, "not rolled back");
     let controls: [Control; 8] = [
         ("one crash", |it| it.crash(&[6])),
-        ("after the window", |it| it.crash(&[130, 140])),
+        ("after the window", |it| it.crash(&[610, 620])),
         ("recovered", |it| it.inputs.pods.rows[0].pod.ready = true),
         ("another pod works", |it| it.start_pod("other", 5)),
         ("no pod", |it| it.inputs.pods.rows.clear()),

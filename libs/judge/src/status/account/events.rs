@@ -7,10 +7,7 @@ use quorate_crds::{
 };
 
 use super::{Told, advice::after_rollback, history::revision_of, was_taken_back, with_next_step};
-use crate::{
-    Reason,
-    status::{events::Draft, rollbacks, shown_account},
-};
+use crate::status::{events::Draft, rollbacks, shown_account};
 
 /// The event for a state that the status does not show yet. A warning is about the config, and is
 /// copied to the workload. A rollback gets no event here, because it has an event of its own.

@@ -71,12 +71,22 @@ fn a_step_does_not_pass_while_a_hook_fails_unless_only_secrets_have_changed() {
         web.desired.changes_only_secrets = changes_only_secrets;
         let reload = &mut web.inputs.replicas.get_mut(&canary).unwrap().reload;
         (reload.error, reload.has_hook_worked) = (Some("501".into()), has_hook_worked);
-        assert_eq!(web.after(1).after(61).published() == "new", passes);
+        assert_eq!(
+            web.after(1).after(30).after(31).published() == "new",
+            passes
+        );
         if !changes_only_secrets {
-            (0..11).for_each(|_| _ = web.after(60));
+            (0..33).for_each(|_| _ = web.after(20));
             assert!(web.is_rolled_back());
         } else if !passes {
-            assert_eq!(web.apply(&canary, 2).after(1).after(61).published(), "new");
+            assert_eq!(
+                web.apply(&canary, 2)
+                    .after(1)
+                    .after(30)
+                    .after(31)
+                    .published(),
+                "new"
+            );
         }
     }
 }

@@ -109,6 +109,20 @@ fn pods_that_never_became_ready_on_a_bad_change_are_all_replaced() {
 }
 
 #[test]
+fn pods_that_never_became_ready_on_a_published_change_are_all_replaced() {
+    let mut web = Web::new(&immediate());
+    web.write("bad").apply("a1", 2).apply("a2", 2).after(30);
+    web.delete("a1").delete("a2").start("a3", 2).start("a4", 2);
+    web.hang("a3").hang("a4").after(5);
+    web.inputs.protected.is_undone = true;
+    assert!(web.act());
+    web.inputs.protected.is_undone = false;
+    web.apply("a3", 3).apply("a4", 3);
+    assert_eq!(web.after(10).evicted(), [""; 0], "they may yet recover");
+    assert_eq!(web.after(10).evicted(), ["a3", "a4"]);
+}
+
+#[test]
 fn a_replacement_on_older_files_is_told() {
     let rules: [fn(&mut Web); 5] = [
         |_| {},

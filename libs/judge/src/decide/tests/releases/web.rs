@@ -63,6 +63,7 @@ impl Web {
         let starting = self.inputs.pods.starting();
         inputs.starting_workloads = starting.map(|pod| pod.workload.clone()).collect();
         inputs.changes_only_secrets = self.desired.changes_only_secrets;
+        inputs.has_awaited_trial &= crate::decide::rollout::passed::is_open(&self.head);
         inputs.victims = self.head.rollout_state.health.victims.clone();
         inputs
     }

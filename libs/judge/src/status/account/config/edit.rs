@@ -54,7 +54,9 @@ pub(super) fn describe(
     for (source, _) in all_sources(facts) {
         let is_secret = source.kind == SourceKind::Secret;
         let is_named = changed.keys().any(|(named, _)| *named == source);
-        let is_touched = rewritten.contains(&source) || is_secret && is_still_lacking(&source);
+        let is_bound = (facts.independence()).is_some_and(|found| found.goes_with_edit(&source));
+        let is_touched =
+            rewritten.contains(&source) || is_bound || is_secret && is_still_lacking(&source);
         if is_touched && !is_named && (is_secret || !has_keys) {
             let layer = origins.layer_of(&source);
             changed.insert((source, layer), BTreeSet::new());

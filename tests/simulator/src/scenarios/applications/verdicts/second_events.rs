@@ -8,8 +8,7 @@ use quorate_testing::require;
 use serde_json::{Value, json};
 
 use super::{
-    Outcome, Stage, await_phase, break_pods, canary, exposed, has_reason, immediate, pods_of,
-    status, until,
+    Outcome, Stage, await_phase, break_pods, canary, exposed, immediate, pods_of, status, until,
 };
 use crate::{
     checks::values,
@@ -76,18 +75,21 @@ impl Stage<'_> {
     }
 }
 
-/// A canary that keeps crashing passes no step, even without a gate. One restart is no failure.
+/// A canary that fails passes no step, although the config names no gate, unless all pods may fail.
 pub fn steps_without_gates(stage: &mut Stage<'_>) -> Outcome {
     let steps = json!([{"pods": 1, "bakeTime": "30s"}]);
-    stage.begin_with(2, &json!({"strategy": "Canary", "steps": steps}));
+    let tolerance = stage.is_control.then_some("100%");
+    let rollout = json!({"strategy": "Canary", "steps": steps, "maxRejected": tolerance});
+    stage.begin_with(2, &rollout);
     let (good, began) = (stage.hash()?, now());
+    config::edit(stage.world, dice::pick(&["late crash", "unready"]));
     if stage.is_control {
-        config::edit(stage.world, "late crash");
-        return await_phase(stage.world, 45, "Published");
+        stage.pass(45);
+        require!(stage.hash()? != good, "{}", status(stage.world));
+        return Ok(());
     }
-    config::edit(stage.world, "crash");
-    await_phase(stage.world, 20, "RolledBack")?;
-    stage.shows("keep crashing")?;
+    await_phase(stage.world, 45, "RolledBack")?;
+    stage.shows("gate podsReady")?;
     stage.ends_on(0, &good)?;
     require!(exposed(stage.world, began).len() == 1, "it has spread");
     require!(stage.pods_ever() == 2, "a pod was evicted");
@@ -164,7 +166,7 @@ pub fn lost_canary(stage: &mut Stage<'_>) -> Outcome {
 }
 
 /// An application that keeps a refused value fails its canary and is replaced. A hook that has
-/// never worked stops nothing.
+/// never worked holds its step.
 pub fn kept_value(stage: &mut Stage<'_>) -> Outcome {
     if stage.is_control {
         fs::write(BROKEN_HOOKS, "").unwrap();
@@ -173,14 +175,9 @@ pub fn kept_value(stage: &mut Stage<'_>) -> Outcome {
     let (good, began) = (stage.hash()?, now());
     stage.change("sticky");
     if stage.is_control {
-        await_phase(stage.world, 60, "Published")?;
-        stage.pass(15);
-        require!(
-            has_reason(stage.world, "PodsHealthy", "ReloadFailing"),
-            "{}",
-            status(stage.world)
-        );
-        return Ok(());
+        stage.pass(75);
+        require!(stage.hash()? == good, "no program has read the change");
+        return stage.shows("a reload hook fails");
     }
     await_phase(stage.world, 15, "RolledBack")?;
     require!(exposed(stage.world, began).len() == 1, "it has spread");
@@ -330,7 +327,11 @@ pub fn early_password_of_one_pod(stage: &mut Stage<'_>) -> Outcome {
 /// A refusal that leaves the pod ready is tried again even with one replica. An edit goes on
 /// without that password meanwhile.
 pub fn refused_password(stage: &mut Stage<'_>) -> Outcome {
-    let rollout = dice::pick(&[canary(), json!({"strategy": "Quorum"}), json!({})]);
+    let rollout = dice::pick(&[
+        canary(),
+        json!({"strategy": "Quorum"}),
+        json!({"strategy": "Immediate"}),
+    ]);
     stage.begin_with(dice::pick(&[1, 3]), &rollout);
     stage.make_the_secret_independent();
     let (old, new) = stage.rotate_early(Login::InHook);

@@ -41,7 +41,7 @@ pub fn run(stage: &mut Stage<'_>) -> Outcome {
     let gates = json!([{"name": "up", "podsReady": {}}]);
     let rollout = dice::pick(&[
         json!({"strategy": "Canary", "stepBakeTime": "30s"}),
-        json!({"bakeTime": "60s", "gates": gates}),
+        json!({"strategy": "Immediate", "bakeTime": "60s", "gates": gates}),
     ]);
     set_discount(stage.world, 10);
     stage.begin(&rollout, false);
