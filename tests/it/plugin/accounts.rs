@@ -12,6 +12,14 @@ fn rotate(env: &TestEnv<'_>, password: &str) {
     ));
 }
 
+/// Writes both in one call, so that the password stays with the edit.
+fn deploy(env: &TestEnv<'_>, mode: &str, password: &str) {
+    env.apply(&format!(
+        "{{apiVersion: v1, kind: Secret, metadata: {{name: db}}, stringData: {{password: {password}}}}}\n---\n\
+         {{apiVersion: v1, kind: ConfigMap, metadata: {{name: prod}}, data: {{mode: {mode}}}}}"
+    ));
+}
+
 fn start(env: &TestEnv<'_>, more: &str) {
     set(env, "first");
     rotate(env, "hunter1");
@@ -100,19 +108,23 @@ async fn a_rejected_candidate_can_be_read_without_its_secrets() {
         &env,
         &format!("{files}, selector: {{matchLabels: {{app: web}}}}, rollout: {{strategy: Quorum}}"),
     );
-    rotate(&env, "hunter2");
-    let is_proposed =
-        |revision: i64| move |config: &Value| config["status"]["candidate"]["revision"] == revision;
-    env.until("web", "a vote", is_proposed(2)).await;
-    set(&env, "mistake");
-    env.until("web", "another vote", is_proposed(3)).await;
+    deploy(&env, "mistake", "hunter2");
+    let is_proposed = |config: &Value| {
+        let (status, change) = (&config["status"], &config["status"]["account"]["change"]);
+        status["candidate"].is_object()
+            && change["to"]["hash"] == status["candidate"]["hash"]
+            && change["sources"].to_string().contains("/mode")
+    };
+    let proposed = env.until("web", "a vote", is_proposed).await;
+    let revision = &proposed["status"]["candidate"]["revision"];
+    let by_number = format!("diff web --to {revision}");
     plugin(&env, "abort web --wait").ok();
     for (line, part) in [
         ("status web", "/mode in layer prod (configmap/prod)"),
         ("status web -o wide", "+mode mistake"),
         ("status web -o json", "+mode mistake"),
         ("diff web --to rejected", "+mode mistake"),
-        ("diff web --to 3", "+mode mistake"),
+        (by_number.as_str(), "+mode mistake"),
         ("explain web", "\"first\""),
         ("history web", "rolled back"),
     ] {
@@ -134,6 +146,12 @@ async fn a_rejected_candidate_can_be_read_without_its_secrets() {
     // The rejected candidate is all that keeps this password.
     set(&env, "invalid");
     env.reason("web", "ValidationFailed").await;
+    // No password passes a suspension, so no other candidate takes its place.
+    kubectl(
+        &env,
+        r#"patch dcfg web --type=merge -p {"spec":{"suspend":true}}"#,
+    )
+    .ok();
     rotate(&env, "hunter3");
     assert!(env.get("secret", "web.quorate-next").is_object());
     let erasure = plugin(&env, "erase secret/db");
