@@ -122,6 +122,8 @@ fn command(binary: &TestBinary, options: &Options) -> Command {
     let mut command = Command::new("env");
     command
         .args(["--default-signal", "setpriv", "--pdeathsig", "KILL", "--"])
+        // Linux can share the processors by session, so that a busy program slows no other down.
+        .arg("setsid")
         .arg(&binary.executable);
     // libtest reports the time of each test only in its unstable format, and a stable toolchain
     // accepts that format only with this variable. It is set when tests run, and does not affect

@@ -2,6 +2,10 @@
 //!
 //! `setpriv --pdeathsig` makes the kernel kill the child when the thread that started it ends. So a
 //! single thread, which lives as long as the process, starts all children.
+//!
+//! Each child has a session of its own, because Linux can share the processors by session. In the
+//! session of all tests, an API server or an operator would get a fraction of one share, beside
+//! eight for the pods of each node, and miss its time limits.
 
 use std::{
     fs::{self, File},
@@ -82,7 +86,7 @@ impl Process {
             Command::new("setsid")
         } else {
             let mut command = Command::new("setpriv");
-            command.args(["--pdeathsig", "KILL", "--"]);
+            command.args(["--pdeathsig", "KILL", "--", "setsid"]);
             command
         };
         command.arg(program).args(arguments);
