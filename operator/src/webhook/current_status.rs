@@ -85,7 +85,12 @@ async fn answer(
                 sleep(PAUSE).await;
             }
         };
-        let _ = timeout(LONGEST_DELAY, Box::pin(current)).await;
+        if timeout(LONGEST_DELAY, Box::pin(current)).await.is_err() {
+            tracing::warn!(
+                config = %format_args!("{namespace}/{name}"),
+                "a deploy tool may read the status of the change before, because the new status is late"
+            );
+        }
     }
     Ok(respond(&review::answer(&uid, json!({"allowed": true}))))
 }
