@@ -21,6 +21,7 @@ use crate::{
     Operator,
     apply::{self, emit_events},
     observe::{pods, read_config},
+    protection,
     store::{STATUS_INTERVAL, Store, has_same_spec},
     volume_refresh,
     workloads::pins,
@@ -228,8 +229,13 @@ pub(super) async fn write_status(
         );
     }
     let emitted = emit_events(operator, config, events, report.rollback_notice(config));
-    if report.run.is_some() {
+    if let Some(run) = report.run {
         emitted.await?;
+        if config.spec.workload.is_some()
+            && let Some(head) = run.snapshot.head()
+        {
+            Box::pin(protection::tell_sources(operator, config, head)).await?;
+        }
     } else {
         // Events may be what fails, and this status shows no new revision.
         let _ = tokio::time::timeout(WARNING_LIMIT, emitted).await;

@@ -11,7 +11,11 @@ use quorate_resolve::workload::copies;
 
 use crate::{Operator, apply::emit_events, observe::fetch, revisions::log};
 
-/// Emits a warning on each source that differed in the revision which was just rolled back.
+/// Emits a warning on each source that differed in the revision which was just rolled back. Call it
+/// before the status shows that rollback, since it does nothing afterwards.
+///
+/// # Errors
+/// Those of the API server.
 pub async fn tell_sources(
     operator: &Operator,
     config: &DistributedConfig,

@@ -29,6 +29,7 @@ use quorate_crds::DistributedConfig;
 use quorate_judge::{Key, Reason, observed::ShownVerdict};
 
 pub use self::{
+    events::tell_sources,
     follow::{interval, observe, watch_pods},
     holds::Holder,
     namespaces::watch_namespaces,

@@ -24,7 +24,7 @@ use tokio::time::Instant;
 use super::{
     CONFLICT_DELAY,
     copies::{Copier, CopyError},
-    copy_check, events,
+    copy_check,
     follow::read_workload,
     is_reported_as_failing,
     record::{self, Layout, Record},
@@ -119,7 +119,6 @@ impl Restarter<'_> {
         if !has_patched && self.fix_content_of_plain_pods(&step).await? {
             return Ok(Some(Duration::ZERO));
         }
-        events::tell_sources(self.operator, self.config, step.head).await?;
         let next_stamp = (step.plan.stamp.map(|stamp| stamp.due_in)).filter(|wait| !wait.is_zero());
         let is_held = missing_copies::endanger_new_pods(step.head, &step.inputs);
         Ok(next_stamp.or(is_held.then_some(RETRY_INTERVAL)))
