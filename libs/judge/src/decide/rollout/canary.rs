@@ -667,7 +667,7 @@ impl RunningStep<'_> {
         progress.message = format!("{}; the step is complete", self.counts());
         let mode = self.after_offer().or_else(|| self.next_step());
         let Some(mode) = mode else {
-            // A deploy tool must not see the config succeed before its Deployment halts.
+            // A deploy tool takes the Deployment's state as final once the config has succeeded.
             let guard = self.choice.guests().undecided_guard();
             if let Some(workload) = guard.filter(|_| self.remaining > 0) {
                 progress.message = format!(

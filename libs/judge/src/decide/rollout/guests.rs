@@ -9,7 +9,7 @@ use quorate_crds::{
 };
 
 use crate::{
-    decide::facts::RolloutInputs,
+    decide::facts::{RolloutInputs, Traits},
     observed::{Pod, health::PodTemplate, jobs::JobState, protections::Guard},
 };
 
@@ -123,11 +123,17 @@ impl<'a> Guests<'a> {
             && !self.of_restarts().is_subset(&reporting)
     }
 
-    /// A protected Deployment that still judges the release with which the candidate came.
+    /// A protected Deployment that still judges the release with which the candidate came. That
+    /// includes one whose halt ends when its pods recover, since the candidate may be their cure.
     pub fn undecided_guard(self) -> Option<&'a String> {
+        let is_undecided = |guard: &Guard| match guard {
+            Guard::Idle => false,
+            Guard::Judging => true,
+            Guard::Halted(failure) => !Traits::of(failure.cause).outlasts_readiness,
+        };
         let mut releases = self.releases();
         let (workload, _) = releases.find(|(workload, release)| {
-            self.inputs.guards.get(*workload) == Some(&Guard::Judging)
+            self.inputs.guards.get(*workload).is_some_and(is_undecided)
                 && release.tries(&self.proposal.hash)
         })?;
         Some(workload)

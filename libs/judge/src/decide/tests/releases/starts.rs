@@ -235,6 +235,30 @@ fn the_rollback_of_a_checksum_is_a_restart_too() {
     assert!(web.create("a3").admits("a3"));
 }
 
+fn halted(cause: RollbackCause, failed_at: i64) -> Guard {
+    let failure = json!({"template": "", "revision": 1, "cause": cause,
+        "reason": "its pod fails", "failedAt": time(failed_at)});
+    let failure: FailedRelease = from_value(failure).unwrap();
+    Guard::Halted(Box::new(failure))
+}
+
+#[test]
+fn the_correction_of_a_halted_release_passes_only_after_the_halt() {
+    let corrected = |cause| {
+        let mut web = Web::in_release();
+        let halt = halted(cause, START - 20);
+        web.inputs.guards.insert("web".into(), halt);
+        web.after(30);
+        web
+    };
+    let mut web = corrected(RollbackCause::Crashed);
+    assert_eq!(web.published(), "old");
+    web.inputs.guards.insert("web".into(), Guard::Idle);
+    assert_eq!(web.after(1).published(), "new");
+    // No wait would end this halt.
+    assert_eq!(corrected(RollbackCause::Aborted).published(), "new");
+}
+
 #[test]
 fn a_protected_restart_keeps_its_canary_and_its_halt_ends_the_trial() {
     let judging = || {
@@ -251,13 +275,9 @@ fn a_protected_restart_keeps_its_canary_and_its_halt_ends_the_trial() {
     assert_eq!(passed.after(1).published(), "new");
 
     let is_rolled_back = |failed_at: i64| {
-        let failure = json!({"template": "", "revision": 1, "cause": RollbackCause::Gate,
-            "reason": "its requests fail", "failedAt": time(failed_at)});
-        let failure: FailedRelease = from_value(failure).unwrap();
         let mut web = judging();
-        web.inputs
-            .guards
-            .insert("web".into(), Guard::Halted(Box::new(failure)));
+        let halt = halted(RollbackCause::Gate, failed_at);
+        web.inputs.guards.insert("web".into(), halt);
         web.after(1).is_rolled_back()
     };
     assert!(is_rolled_back(START + 20));
