@@ -78,7 +78,7 @@ impl Step<'_> {
             let is_new_template = deploy.since.as_second() >= since - Times::RELEASE_LEAD
                 || self.is_rolling_out(deploy);
             let is_told = |pod: &Pod| {
-                let is_new = pod.health.created_at > since && !change.hash.is_empty();
+                let is_new = pod.health.created_at >= since && !change.hash.is_empty();
                 is_new_template || (is_new && !self.is_scale_up(pod, since, turnover))
             };
             let older = runs
@@ -100,7 +100,7 @@ impl Step<'_> {
     fn is_scale_up(self, pod: &Pod, since: i64, turnover: Option<&Turnover>) -> bool {
         let pods = &self.context.inputs.pods;
         let staying = pods.templates().chain(pods.templates_away());
-        let older = staying.filter(|of| of.workload == self.workload && of.created_at <= since);
+        let older = staying.filter(|of| of.workload == self.workload && of.created_at < since);
         let older = older.count();
         let replaces_none = turnover.is_none_or(|turnover| {
             let size = turnover.sizes.get(self.workload).copied();

@@ -146,3 +146,16 @@ fn a_replacement_on_older_files_is_told() {
         }
     }
 }
+
+#[test]
+fn pods_that_are_replaced_in_the_second_of_the_edit_are_told_too() {
+    for replaces_pods in [true, false] {
+        let mut web = Web::new(&two_steps());
+        web.write("new");
+        if replaces_pods {
+            web.delete("a1").delete("a2");
+        }
+        web.create("a3").create("a4").start("a3", 1).start("a4", 1);
+        assert_eq!(web.after(1).warnings().len(), usize::from(replaces_pods));
+    }
+}
