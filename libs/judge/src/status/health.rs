@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use quorate_crds::{Rollout, head::Head};
 
-use super::{ConditionSet, conditions::stalled};
+use super::{
+    ConditionSet,
+    conditions::{reconciling, stalled},
+};
 use crate::{
     Reason,
     decide::{
@@ -250,7 +253,7 @@ fn symptom(exposure: Exposure<'_>) -> Option<(Reason, String)> {
 
 /// Sets `Ready` to False if the published revision is to blame, for as long as pods fail. Pods with
 /// fixed content need no blame for that. It is enough that half of them fail, or all that have the
-/// current template.
+/// current template. Nor does a change that no pod could try, as long as no pod is ready with it.
 #[must_use]
 pub fn with_health(conditions: ConditionSet, head: &Head, inputs: &RolloutInputs) -> ConditionSet {
     let still_fail = || {
@@ -262,9 +265,21 @@ pub fn with_health(conditions: ConditionSet, head: &Head, inputs: &RolloutInputs
             ))
         )
     };
+    let has_never_worked = || {
+        passed::had_no_pod(head)
+            && passed::is_open(head)
+            && !inputs.pods.taking_part().any(|pod| pod.ready)
+    };
     match &head.rollout_state.blamed {
         Some(blame) if conditions.reason == Reason::Published && still_fail() => {
             stalled(Reason::PodsFailing, blame.clone())
+        }
+        // The pods may only be slow to start, so a deploy tool goes on waiting.
+        None if conditions.reason == Reason::Published && has_never_worked() && still_fail() => {
+            reconciling(
+                Reason::PodsFailing,
+                "no pod is ready with the change".into(),
+            )
         }
         _ if conditions.ready == Some(true) => match failing_pinned(inputs) {
             Some(how) => stalled(Reason::PodsFailing, how),

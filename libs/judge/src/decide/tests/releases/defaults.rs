@@ -3,7 +3,11 @@
 use quorate_crds::{ActiveRollout, IntOrPercent};
 
 use super::{starts::two_steps, *};
-use crate::decide::rollout::{passed, plan};
+use crate::{
+    Reason,
+    decide::rollout::{passed, plan},
+    status::{ConditionSet, with_health},
+};
 
 impl Web {
     /// The canary pods take the candidate, and the bake time begins.
@@ -184,6 +188,30 @@ fn a_change_that_no_pod_can_try_is_published_at_once() {
     let mut own_steps = Web::new(&two_steps());
     own_steps.delete("a1").delete("a2").write("new");
     assert_eq!(own_steps.after(100).published(), "old");
+}
+
+#[test]
+fn a_config_is_not_ready_while_no_pod_comes_up_with_an_untried_change() {
+    let ready_and_stalled = |web: &Web| {
+        let published = ConditionSet {
+            ready: Some(true),
+            reconciling: false,
+            stalled: false,
+            reason: Reason::Published,
+            message: String::new(),
+            problems: None,
+        };
+        let shown = with_health(published, &web.head, &web.interpreted());
+        (shown.ready, shown.stalled)
+    };
+    let mut web = Web::new(&Value::Null);
+    web.delete("a1").delete("a2").write("new").after(5);
+    web.start("a3", 2).hang("a3").after(10);
+    assert_eq!(ready_and_stalled(&web), (Some(true), false));
+    assert_eq!(web.after(80).published(), "new");
+    assert_eq!(ready_and_stalled(&web), (Some(false), false));
+    web.start("a4", 2).serve("a4");
+    assert_eq!(ready_and_stalled(&web), (Some(true), false));
 }
 
 #[test]
