@@ -253,7 +253,8 @@ fn symptom(exposure: Exposure<'_>) -> Option<(Reason, String)> {
 
 /// Sets `Ready` to False if the published revision is to blame, for as long as pods fail. Pods with
 /// fixed content need no blame for that. It is enough that half of them fail, or all that have the
-/// current template. Nor does a change that no pod could try, as long as no pod is ready with it.
+/// current template. `Ready` is also False while pods fail with a change that was published
+/// untried, and none of them is ready.
 #[must_use]
 pub fn with_health(conditions: ConditionSet, head: &Head, inputs: &RolloutInputs) -> ConditionSet {
     let still_fail = || {
