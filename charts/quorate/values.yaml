@@ -275,9 +275,9 @@ injection:
     # the platform. Injection does so by itself on OpenShift.
     user: 65532
     group: 65532
-    # How containers join that group. fsGroup also changes the pod's other volumes, and
-    # supplementalGroups does not. Pods with a replaced volume or without a config get the latter.
-    groupAs: fsGroup
+    # How containers join that group. fsGroup also changes the pod's other volumes. It is never the
+    # default of a pod with a replaced volume or without a config.
+    groupAs: supplementalGroups
     # Size limit of the volume with the files, which is in memory.
     volumeSize: 32Mi
 

@@ -53,6 +53,4 @@ spec:
 - op: add
   path: /spec/initContainers/2/volumeMounts/0
   value: {name: quorate-check, mountPath: /.quorate/bin, readOnly: true, subPath: bin}
-- {op: remove, path: /spec/securityContext/fsGroup}
-- {op: add, path: /spec/securityContext/supplementalGroups, value: [65532]}
 - {op: add, path: /spec/volumes/-, value: {name: quorate-check, emptyDir: {medium: Memory}}}

@@ -93,8 +93,6 @@ spec:
 - op: add
   path: /spec/initContainers/2/volumeMounts/-
   value: {name: quorate-check, mountPath: /.quorate/socket, readOnly: true, subPath: socket}
-- {op: remove, path: /spec/securityContext/fsGroup}
-- {op: add, path: /spec/securityContext/supplementalGroups, value: [65532]}
 - {op: add, path: /spec/volumes/2, value: {name: quorate-check, emptyDir: {medium: Memory}}}
 - op: add
   path: /spec/volumes/3

@@ -12,5 +12,3 @@ spec:
 ---
 - {op: replace, path: /spec/initContainers/0/env/4/value, value: ""}
 - {op: add, path: /spec/initContainers/0/env/-, value: {name: QUORATE_API, value: "127.0.0.1:8082"}}
-- {op: remove, path: /spec/securityContext/fsGroup}
-- {op: add, path: /spec/securityContext/supplementalGroups, value: [65532]}

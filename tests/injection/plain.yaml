@@ -107,7 +107,8 @@ spec:
       name: quorate-token
       readOnly: true
   securityContext:
-    fsGroup: 65532
+    supplementalGroups:
+    - 65532
   volumes:
   - emptyDir:
       medium: Memory

@@ -20,6 +20,6 @@ spec:
   - {name: conf, configMap: {name: b}}
 ---
 rejected:
-- 'a container mounts something at or below /a already: choose another quorate.io/mount.a'
-- 'a container mounts something at or below /b already: choose another quorate.io/mount.b'
+- 'a container mounts something at or below /a already: choose another quorate.io/mount.a, or let the config replace the volume at that path by quorate.io/volume.a, which keeps the mounts inside it'
+- 'a container mounts something at or below /b already: choose another quorate.io/mount.b, or let the config replace the volume at that path by quorate.io/volume.b, which keeps the mounts inside it'
 - quorate.io/lock.web needs quorate.io/api, such as unix

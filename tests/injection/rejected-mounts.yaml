@@ -22,6 +22,6 @@ rejected:
 - 'quorate.io/mount.b overlaps quorate.io/path or the mount of another config: each needs a directory of its own'
 - 'quorate.io/mount.c overlaps quorate.io/path or the mount of another config: each needs a directory of its own'
 - 'quorate.io/mount.d must be an absolute path such as /etc/quorate, and none that the system or the sidecar uses'
-- 'a container mounts something at or below /srv already: choose another quorate.io/mount.e'
+- 'a container mounts something at or below /srv already: choose another quorate.io/mount.e, or let the config replace the volume at that path by quorate.io/volume.e, which keeps the mounts inside it'
 - 'quorate.io/mount.f must be an absolute path such as /etc/quorate, and none that the system or the sidecar uses'
 - 'quorate.io/mount.g names no config of quorate.io/config'

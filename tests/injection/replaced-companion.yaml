@@ -104,3 +104,5 @@ spec:
 - {op: add, path: /spec/volumes/2, value: {name: quorate-check, emptyDir: {medium: Memory}}}
 - {op: remove, path: /spec/volumes/3/configMap}
 - {op: add, path: /spec/volumes/3/emptyDir, value: {medium: Memory, sizeLimit: "32Mi"}}
+- {op: remove, path: /spec/securityContext/supplementalGroups}
+- {op: add, path: /spec/securityContext/fsGroup, value: 65532}

@@ -69,8 +69,6 @@ spec:
 - {op: remove, path: /spec/initContainers/1/volumeMounts/0}
 - {op: add, path: /spec/initContainers/1/volumeMounts/0/readOnly, value: true}
 - {op: add, path: /spec/initContainers/1/volumeMounts/0/subPath, value: files}
-- {op: remove, path: /spec/securityContext/fsGroup}
-- {op: add, path: /spec/securityContext/supplementalGroups, value: [65532]}
 - {op: remove, path: /spec/volumes/2/configMap}
 - {op: add, path: /spec/volumes/2/emptyDir, value: {medium: Memory, sizeLimit: "32Mi"}}
 - {op: remove, path: /spec/volumes/4/configMap}

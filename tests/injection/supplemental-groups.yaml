@@ -6,7 +6,6 @@ metadata:
   labels: {app: web, quorate.io/inject: "true"}
   annotations:
     quorate.io/config: web
-    quorate.io/group-as: supplementalGroups
     quorate.io/group: "1000680000"
 spec:
   securityContext: {supplementalGroups: [5, 1000680000]}
@@ -14,7 +13,4 @@ spec:
   - {name: web, image: nginx}
 ---
 - {op: replace, path: /spec/initContainers/0/securityContext/runAsGroup, value: 1000680000}
-- {op: remove, path: /spec/securityContext/fsGroup}
-- op: move
-  from: /spec/securityContext/supplementalGroups/0
-  path: /spec/securityContext/supplementalGroups/1
+- {op: replace, path: /spec/securityContext/supplementalGroups, value: [1000680000, 5]}

@@ -60,7 +60,8 @@
     !variables.isInjected && variables.readers.exists(container, (index == 0 || !(container.name in variables.earlier))
     && container.?volumeMounts.orValue([]).exists(other, (other.mountPath + '/').startsWith(mount[1] + '/')
     && !({{ include "quorate.injection.givesWay" "other" }}))) ?
-    'a container mounts something at or below ' + mount[1] + ' already: choose another quorate.io/' + mount[0] : '')
+    'a container mounts something at or below ' + mount[1] + ' already: choose another quorate.io/' + mount[0] + (index == 0 ? '' :
+    ', or let the config replace the volume at that path by quorate.io/volume.' + mount[2] + ', which keeps the mounts inside it') : '')
 
     + [!('containers' in variables.annotations) ? '' :
     !variables.readerNames.all(name, variables.peers.exists(container, container.name == name)) ?

@@ -32,6 +32,14 @@
 {{- define "quorate.injection.volumeVariables" -}}
 - name: addedPaths
   expression: variables.mounts.map(mount, string(mount[1])) + variables.writable.map(path, string(path))
+# The volumes with a private mode that only containers of the sidecar's user mount.
+- name: keptPrivate
+  expression: >-
+    variables.replacedNames.filter(name, [variables.sources[name]].exists(source, int(source.?defaultMode.orValue(420)) / 32 % 2 == 0
+    || source.?items.orValue([]).exists(item, int(item.?mode.orValue(420)) / 32 % 2 == 0))
+    && (variables.initContainers + object.spec.containers).all(container, !container.?volumeMounts.orValue([]).exists(mount, mount.name == name)
+    || container.?securityContext.?runAsUser.or(object.spec.?securityContext.?runAsUser).optMap(user, string(user) == variables.sidecarUser)
+    .orValue(variables.annotations[?'user'].orValue('') != '' && !object.spec.?securityContext.?fsGroup.hasValue())))
 - name: volumeArguments
   expression: >-
     variables.replaced.map(volume, [variables.sources[volume[0]]].map(source,

@@ -165,6 +165,7 @@ spec:
         + ([['CONFIG', variables.configs.join(',')], ['DIRECTORY', variables.settings['path']],
         ['LISTEN', string(variables.parameters['listen']) + ':' + variables.settings['port']], ['LOG_FORMAT', string(variables.parameters['log-format'])]]
         + (variables.startsByHook ? [['STARTED_FILE', variables.settings['path'] + '/.started']] : [])
+        + (variables.keptPrivate.size() > 0 ? [['PRIVATE_VOLUMES', variables.keptPrivate.join(',')]] : [])
         + variables.credentials.map(name, [name.upperAscii().replace('-', '_'), '/var/run/secrets/quorate.io/' + name])
         + {{ include "quorate.injection.table.passed" . }}
         .filter(name, name in variables.annotations)

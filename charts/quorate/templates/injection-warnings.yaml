@@ -43,6 +43,18 @@ spec:
     expression: >-
       ',' + variables.containers.filter(container, container.?securityContext.?runAsUser.orValue(variables.pod.?securityContext.?runAsUser.orValue(1)) == 0)
       .map(container, container.?volumeMounts.orValue([]).map(mount, string(mount.name)).join(',')).join(',') + ','
+  {{- $parameters := include "quorate.webhook.parameters" . | fromJson }}
+  - name: sidecarUser
+    expression: >-
+      [variables.annotations[?'quorate.io/user'].orValue('{{ $parameters.user }}')]
+      .map(user, user != '' ? string(user) : string(variables.pod.?securityContext.?runAsUser.orValue(0)))[0]
+  # The same for the containers that may have another user than the sidecar.
+  - name: ofOthers
+    expression: >-
+      ',' + variables.containers.filter(container, !container.?securityContext.?runAsUser.or(variables.pod.?securityContext.?runAsUser)
+      .optMap(user, string(user) == variables.sidecarUser)
+      .orValue(variables.annotations[?'quorate.io/user'].orValue('') != '' && !variables.pod.?securityContext.?fsGroup.hasValue()))
+      .map(container, container.?volumeMounts.orValue([]).map(mount, string(mount.name)).join(',')).join(',') + ','
   - name: secrets
     expression: variables.pod.?volumes.orValue([]).filter(volume, has(volume.secret)).map(volume, string(volume.name))
   # The volumes with a file whose mode keeps its group out.
@@ -58,13 +70,13 @@ spec:
   - name: ofAnotherOwner
     expression: >-
       variables.replacing.filter(key, variables.annotations[key].split(',').exists(name, name.trim() in variables.private
+      && variables.ofOthers.contains(',' + name.trim() + ',')
       || name.trim() != '' && variables.ofRoot.contains(',' + name.trim() + ',')))
   - name: exposed
     expression: >-
       !variables.pod.?automountServiceAccountToken.orValue(true) || 'quorate.io/containers' in variables.annotations ? [] :
       variables.replacing.filter(key, variables.annotations[key].split(',').exists(name, name.trim() in variables.secrets
       && variables.mounted.exists(names, !names.contains(',' + name.trim() + ','))))
-  {{- $parameters := include "quorate.webhook.parameters" . | fromJson }}
   - name: getsFsGroup
     expression: >-
       !variables.pod.?securityContext.?fsGroup.hasValue()

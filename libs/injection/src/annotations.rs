@@ -41,8 +41,8 @@ const TABLE: &[Row] = &[
     read(&["quorate.io/user", "quorate.io/group"], "`65532`",
         "The sidecar's UID (never 0), and the group of the files unless the pod has an `fsGroup`. \
          An empty string leaves each [to the platform](#users-and-groups)"),
-    read(&["quorate.io/group-as"], "[usually](#users-and-groups) `fsGroup`",
-        "How containers join that group: `fsGroup` or `supplementalGroups`"),
+    read(&["quorate.io/group-as"], "`supplementalGroups`",
+        "How containers [join that group](#users-and-groups): `supplementalGroups` or `fsGroup`"),
     read(&["quorate.io/memory-request", "quorate.io/memory-limit"], "`16Mi`, `64Mi`",
         "The files count towards the limit. An empty string removes the request or limit"),
     read(&["quorate.io/cpu-request", "quorate.io/cpu-limit"], "`5m`, none",

@@ -245,9 +245,15 @@ fn mount_problem(
         .filter(|other| is_at_or_below(other["mountPath"].as_str().unwrap_or_default(), path))
         .any(|other| !gives_way(request, other));
     (!request.is_injected() && is_taken).then(|| {
+        let other_way = mount.config.map_or_else(String::new, |config| {
+            format!(
+                ", or let the config replace the volume at that path by {PREFIX}{VOLUME}{config}, \
+                 which keeps the mounts inside it"
+            )
+        });
         InjectionProblem::of_spec(format!(
             "a container mounts something at or below {path} already: choose another \
-             {PREFIX}{annotation}"
+             {PREFIX}{annotation}{other_way}"
         ))
     })
 }

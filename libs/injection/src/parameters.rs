@@ -64,7 +64,7 @@ impl Default for Parameters {
             ("port", "8281"),
             ("user", "65532"),
             ("group", "65532"),
-            ("group-as", "fsGroup"),
+            ("group-as", "supplementalGroups"),
             ("memory-request", "16Mi"),
             ("memory-limit", "64Mi"),
             ("cpu-request", "5m"),

@@ -299,9 +299,11 @@ fn env(request: &Request<'_>, parameters: &Parameters) -> Vec<Value> {
         ("LOG_FORMAT", parameters.get("log-format").to_owned()),
     ];
     let started = format!("{}/{}", request.setting("path"), startup::FILE);
+    let private = volumes::kept_private(request).join(",");
     let settings = settings
         .into_iter()
         .chain(startup::is_by_hook(request).then_some(("STARTED_FILE", started)))
+        .chain((!private.is_empty()).then_some(("PRIVATE_VOLUMES", private)))
         .map(|(name, value)| json!({"name": format!("QUORATE_{name}"), "value": value}));
     let options = CREDENTIALS
         .into_iter()

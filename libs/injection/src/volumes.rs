@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::{
-    companion, files,
+    companion, files, platform,
     request::{InjectionProblem, Request, list},
     sidecar::literal,
 };
@@ -79,6 +79,41 @@ pub fn mode(source: &Value, item: &Value) -> i64 {
     let own = item["mode"].as_i64();
     own.or(source["defaultMode"].as_i64())
         .unwrap_or(DEFAULT_MODE)
+}
+
+/// Whether a file of the volume has a mode that keeps its group out.
+pub fn is_private(request: &Request<'_>, name: &str) -> bool {
+    source(request, name).is_some_and(|source| {
+        let mut items = list(&source["items"]).iter().chain([&Value::Null]);
+        items.any(|item| mode(source, item) & 0o040 == 0)
+    })
+}
+
+/// Whether all containers that mount the volume run as the sidecar's user, and so can read its
+/// files without their group. If only the image names a user, `quorate.io/user` says that it is the
+/// same, unless the pod has an `fsGroup`, by which kubelet would let the group read too.
+pub fn is_owned_by_its_readers(request: &Request<'_>, name: &str) -> bool {
+    let user_of = |of: &Value| of["securityContext"]["runAsUser"].as_i64();
+    let is_declared = request
+        .annotation("user")
+        .is_some_and(|user| !user.is_empty())
+        && request.spec["securityContext"]["fsGroup"].is_null();
+    let containers = files::containers(request).into_iter();
+    let mut readers = containers.filter(|container| !mounts_in(container.spec, name).is_empty());
+    readers.all(
+        |reader| match user_of(reader.spec).or(user_of(request.spec)) {
+            Some(user) => user.to_string() == platform::user(request),
+            None => is_declared,
+        },
+    )
+}
+
+/// Returns the replaced volumes whose private modes the sidecar keeps.
+pub fn kept_private<'r>(request: &'r Request<'_>) -> Vec<&'r str> {
+    let names = replaced(request).into_iter().map(|volume| volume.name);
+    names
+        .filter(|name| is_private(request, name) && is_owned_by_its_readers(request, name))
+        .collect()
 }
 
 fn text(value: &Value) -> &str {

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::{
     files, platform,
     problems::problem_if,
-    request::{InjectionProblem, Request, list},
+    request::{InjectionProblem, Request},
     resources,
     volumes::{self, VOLUME},
 };
@@ -27,7 +27,7 @@ pub fn of(request: &Request<'_>) -> Vec<InjectionProblem> {
              workload in spec.restart of the config",
         ));
         warnings.extend(problem_if(
-            any(is_private) || any(is_read_by_root),
+            any(loses_privacy) || any(is_read_by_root),
             &annotation,
             "gives files of the sidecar's user that their group can read: if a program insists on \
              its own files or root's, set quorate.io/user to its UID, or keep the plain volume",
@@ -61,12 +61,9 @@ fn is_exposed(request: &Request<'_>, name: &str) -> bool {
         && files::containers(request).iter().any(lacks_it)
 }
 
-/// Whether a file of the volume has a mode that keeps its group out.
-fn is_private(request: &Request<'_>, name: &str) -> bool {
-    volumes::source(request, name).is_some_and(|source| {
-        let mut items = list(&source["items"]).iter().chain([&Value::Null]);
-        items.any(|item| volumes::mode(source, item) & 0o040 == 0)
-    })
+/// Whether the group can read a file of the volume although its mode says otherwise.
+fn loses_privacy(request: &Request<'_>, name: &str) -> bool {
+    volumes::is_private(request, name) && !volumes::is_owned_by_its_readers(request, name)
 }
 
 /// Programs of root are those that ask who owns their files.
@@ -83,7 +80,7 @@ fn fs_group(request: &Request<'_>) -> Option<InjectionProblem> {
         && platform::membership(request).is_some_and(|(field, _)| field == "fsGroup");
     let is_changed = |volume: &Value| {
         !volume["persistentVolumeClaim"].is_null()
-            || is_private(request, volume["name"].as_str().unwrap_or_default())
+            || volumes::is_private(request, volume["name"].as_str().unwrap_or_default())
     };
     problem_if(
         is_added && request.volumes().iter().any(is_changed),

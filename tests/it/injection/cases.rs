@@ -22,9 +22,9 @@ pub fn expected(pod: &Value, written: &Value, plain: &Value) -> Value {
     }
     prepend(spec, plain, "initContainers");
     prepend(spec, plain, "volumes");
-    let group = &mut spec["securityContext"]["fsGroup"];
-    if group.is_null() {
-        group.clone_from(&plain["securityContext"]["fsGroup"]);
+    let context = &mut spec["securityContext"];
+    if context["fsGroup"].is_null() {
+        prepend(context, &plain["securityContext"], "supplementalGroups");
     }
     let patch: json_patch::Patch = serde_json::from_value(written.clone()).unwrap();
     json_patch::patch(&mut pod, &patch).unwrap();

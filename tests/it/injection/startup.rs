@@ -100,6 +100,7 @@ async fn both_injectors_choose_the_hook_alike() {
         [
             "replaced-apart",
             "replaced-companion",
+            "replaced-private",
             "replaced",
             "by-probe"
         ]

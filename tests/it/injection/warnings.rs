@@ -40,7 +40,7 @@ pub fn admission_and_plugin_warn_alike(cluster: &Cluster, source: Source) {
     let unreplaced = ("quorate.io/volume.", "example.com/volume.");
     let token = "can read with the pod's token";
     let without_token = ("spec:\n", "spec:\n  automountServiceAccountToken: false\n");
-    let cases: [(_, _, &[&str]); 11] = [
+    let cases: [(_, _, &[&str]); 13] = [
         ("plain", ("", ""), &[]),
         ("guaranteed", ("", ""), &[]),
         ("guaranteed", ("80Mi", "160Mi"), &["Burstable"]),
@@ -49,7 +49,9 @@ pub fn admission_and_plugin_warn_alike(cluster: &Cluster, source: Source) {
         ("replaced", ("", ""), &[owner, token, sub_path]),
         ("replaced", without_token, &[owner, sub_path]),
         ("replaced", pinned, &["volume.tls gives", token]),
-        ("replaced", unreplaced, &["is fsGroup"]),
+        ("replaced", unreplaced, &[]),
+        ("replaced-private", ("", ""), &[owner]),
+        ("replaced-private", ("1000", "999"), &[]),
         ("replaced-companion", spared, &[owner, sub_path]),
         (
             "replaced-companion",

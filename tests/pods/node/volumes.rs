@@ -107,3 +107,60 @@ async fn init_containers_migrate_one_after_the_other() {
     until(&app, &cluster, "get pod b", "Running").await;
     app.close(&cluster);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_are_as_readable_as_in_a_secret_volume() {
+    let Some(cluster) = cluster().await else {
+        return;
+    };
+    let app = TestApp::new(&cluster);
+    for line in [
+        "serviceaccount web",
+        "secret generic key --from-literal=id=hunter2",
+    ] {
+        let arguments: Vec<_> = ["create"].into_iter().chain(line.split(' ')).collect();
+        app.kubectl(&cluster, &arguments).unwrap();
+    }
+    let copied = "filesFrom: [{secretRef: {name: key}}]\n  files:";
+    app.apply(&cluster, &config("one", "").replace("files:", copied));
+    let private = json!([{"name": "key", "secret": {"secretName": "key", "defaultMode": 0o400}}]);
+
+    // This server begins as root, and loses its groups when it changes its user.
+    let mut web = injected("web", &json!({"quorate.io/config": "web"}));
+    let server = [
+        "httpd",
+        "-f",
+        "-p",
+        "8080",
+        "-h",
+        "/etc/quorate",
+        "-u",
+        "101:101",
+    ];
+    web["spec"]["securityContext"] = json!({});
+    web["spec"]["containers"] = json!([{"name": "app", "image": BUSYBOX, "command": server,
+        "volumeMounts": [{"name": "key", "mountPath": "/key"}]}]);
+    web["spec"]["volumes"] = private.clone();
+    let label = [
+        "label",
+        "namespace",
+        &app.namespace,
+        "pod-security.kubernetes.io/enforce-",
+    ];
+    app.kubectl(&cluster, &label).unwrap();
+    app.apply(&cluster, &web.to_string());
+
+    let annotations = json!({"quorate.io/config": "web", "quorate.io/volume.web": "key", "quorate.io/user": "999"});
+    let mut db = injected("db", &annotations);
+    db["spec"]["containers"][0]["securityContext"]["runAsUser"] = json!(999);
+    db["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "key", "mountPath": "/key"}]);
+    db["spec"]["volumes"] = private;
+    app.apply(&cluster, &db.to_string());
+
+    let fetch = "exec web -c app -- wget -qO- http://127.0.0.1:8080/web/id";
+    until(&app, &cluster, fetch, "hunter2").await;
+    let stat = |pod: &str| format!("exec {pod} -c app -- stat -Lc %a,%u /key/id");
+    until(&app, &cluster, &stat("web"), "400,0").await;
+    until(&app, &cluster, &stat("db"), "400,999").await;
+    app.close(&cluster);
+}

@@ -125,8 +125,14 @@ async fn secret_files_are_readable_by_each_kind_of_group() {
     };
     let test_app = TestApp::new(&cluster, "groups");
     test_app.example("nginx.yaml");
+    let spec = json!({"filesFrom": [{"secretRef": {"name": "site"}, "mode": 0o440}],
+        "access": {"serviceAccounts": ["web"]}});
+    test_app.apply(
+        &json!({"apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig",
+        "metadata": {"name": "private"}, "spec": spec}),
+    );
     let with = |name: &str, mut annotations: Value| {
-        annotations["quorate.io/config"] = json!("site");
+        annotations["quorate.io/config"] = json!("private");
         let labels = json!({"quorate.io/inject": "true"});
         let mut pod = pod(&json!({"name": name, "labels": labels, "annotations": annotations}));
         pod["spec"]["serviceAccountName"] = json!("web");
@@ -135,8 +141,7 @@ async fn secret_files_are_readable_by_each_kind_of_group() {
             json!([{"name": "data", "mountPath": "/data"}]);
         pod
     };
-    let supplemental = json!({"quorate.io/group-as": "supplementalGroups"});
-    test_app.apply(&with("supplemental", supplemental));
+    test_app.apply(&with("supplemental", json!({})));
 
     // The test is the platform, which assigns user and group after the injection.
     let file = cluster.folder().join("assigned").display().to_string();
@@ -150,7 +155,7 @@ async fn secret_files_are_readable_by_each_kind_of_group() {
     test_app.apply(&assigned);
 
     // Only an fsGroup changes the other volume.
-    let script = "cd /etc/quorate/site; stat -Lc '%u:%g %a' password /data; cat password";
+    let script = "cd /etc/quorate/private; stat -Lc '%u:%g %a' password /data; cat password";
     for (name, expected) in [
         ("supplemental", "65532:65532 440\n0:0 777\nmade-up"),
         (

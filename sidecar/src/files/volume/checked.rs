@@ -41,7 +41,7 @@ impl Volume {
         self.remove_others(Path::new(""), &files)?;
         for item in files {
             let bytes = fs::read(folder.join(&item.file))?;
-            overwrite(&self.checked.join(&item.path), &bytes, item.shared_mode())?;
+            overwrite(&self.checked.join(&item.path), &bytes, self.mode_of(&item))?;
         }
         Ok(())
     }

@@ -26,6 +26,8 @@ pub struct Volume {
     mode: u32,
     /// Whether files have the modes of the config instead.
     keeps_modes: bool,
+    /// Whether its readers have the sidecar's user.
+    is_private: bool,
     is_optional: bool,
     items: Vec<Item>,
     sub_paths: Vec<PathBuf>,
@@ -43,14 +45,6 @@ struct Item {
     path: PathBuf,
 }
 
-impl Item {
-    /// The sidecar cannot give files away, so applications read them as members of their group.
-    const fn shared_mode(&self) -> u32 {
-        let runs = if self.mode & 0o101 == 0 { 0 } else { 0o010 };
-        self.mode | 0o440 | runs
-    }
-}
-
 impl Volume {
     /// Returns a directory with all files of a config, as they are.
     pub(crate) fn plain(directory: PathBuf) -> Self {
@@ -58,6 +52,19 @@ impl Volume {
             keeps_modes: true,
             directory,
             ..Self::default()
+        }
+    }
+
+    /// The sidecar cannot give files away, so programs of other users read them as members of their
+    /// group.
+    const fn mode_of(&self, item: &Item) -> u32 {
+        let runs = if item.mode & 0o101 == 0 { 0 } else { 0o010 };
+        if self.keeps_modes {
+            item.mode
+        } else if self.is_private {
+            item.mode | 0o400
+        } else {
+            item.mode | 0o440 | runs
         }
     }
 
@@ -114,11 +121,7 @@ impl Volume {
         let items = self.files(set);
         let files = items.iter().map(|item| Entry {
             path: &item.path,
-            mode: if self.keeps_modes {
-                item.mode
-            } else {
-                item.shared_mode()
-            },
+            mode: self.mode_of(item),
             content: Content::CopyOf(folder.join(&item.file)),
         });
         let directory = &self.directory;

@@ -27,6 +27,16 @@ pub struct VolumeOptions {
     #[arg(long = "volume-mount-point", value_name = "NAME:PATH", value_parser = place)]
     mount_points: Vec<(String, PathBuf)>,
 
+    /// The volumes that only the sidecar's user reads, with commas between. Their files keep a mode
+    /// such as 0400. In all others, the group can read too.
+    #[arg(
+        long,
+        env = "QUORATE_PRIVATE_VOLUMES",
+        value_name = "NAMES",
+        value_delimiter = ','
+    )]
+    private_volumes: Vec<String>,
+
     /// Directory in which each volume is mounted, under its name. Containers mount its folder
     /// "files".
     #[arg(long, default_value = "/.quorate/volumes")]
@@ -42,6 +52,7 @@ impl VolumeOptions {
     #[must_use]
     pub fn all(&self) -> Vec<Volume> {
         let complete = |volume: &Volume| Volume {
+            is_private: self.private_volumes.contains(&volume.name),
             items: of_volume(&self.items, &volume.name),
             sub_paths: of_volume(&self.sub_paths, &volume.name),
             mount_points: of_volume(&self.mount_points, &volume.name),
