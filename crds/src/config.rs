@@ -140,8 +140,8 @@ pub struct DistributedConfigSpec {
     pub suspend: bool,
 
     /// Namespaces whose DistributedConfigs may use this one as a layer (configRef); "*" is every
-    /// namespace. The config's own namespace needs no permission. Values from Secrets are shared
-    /// too.
+    /// namespace. The config's own namespace needs no permission. Values from Secrets in its
+    /// files are shared too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 63), regex(pattern = r"^(\*|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$")), extend("x-kubernetes-list-type" = "set"))]
     pub shared_with: Vec<String>,
@@ -182,10 +182,7 @@ impl DistributedConfigSpec {
     /// Whether a change that looks like an accident waits for a person.
     #[must_use]
     pub fn holds_accidents(&self) -> bool {
-        match self.validation.as_ref().and_then(|of| of.accidents) {
-            Some(choice) => choice == crate::Accidents::Hold,
-            None => self.workload.is_some(),
-        }
+        self.validation.as_ref().and_then(|of| of.accidents) != Some(crate::Accidents::Warn)
     }
 
     /// The rules that apply to a change: `rollout` with its defaults.
@@ -257,7 +254,8 @@ pub struct Layer {
     pub name: String,
 
     /// Where this layer is placed in the merged value: a JSON pointer (RFC 6901) such as /db. By
-    /// default, or with "/", the layer is merged into the root.
+    /// default, or with "/", the layer is merged into the root. A number names an item of an
+    /// earlier list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024), regex(pattern = r"^(/([^~/]|~0|~1)*)*$"))]
     pub at: Option<String>,
@@ -289,7 +287,8 @@ pub struct Layer {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub types: Option<crate::Types>,
 
-    /// Values written in the config itself. A null deletes a value of earlier layers.
+    /// Values written in the config itself. kubectl apply drops a null here, so delete a value of
+    /// earlier layers by a null in the document of a ConfigMap.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "any_object")]
     pub inline: Option<Object>,
@@ -298,7 +297,7 @@ pub struct Layer {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config_map_ref: Option<ObjectRef>,
 
-    /// A Secret of this namespace. Its values appear only in files, which get mode 0440, and never
+    /// A Secret of this namespace. Its values appear only in files, and never
     /// in logs, events, status or errors.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_ref: Option<ObjectRef>,
@@ -350,7 +349,8 @@ pub struct ConfigRef {
 
     /// The path of a YAML or JSON file that the other config renders from its values. It is read as
     /// published, so that config's rules, rollbacks and pin apply. Without a file, its layers are
-    /// merged anew, even while it holds them back.
+    /// merged anew, even while it holds them back, and in another namespace they must have no value
+    /// from a Secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]
     pub file: Option<String>,
@@ -410,7 +410,7 @@ pub struct File {
     pub secret_key_ref: Option<KeyRef>,
 
     /// Permission bits, 0 to 0777 (octal in YAML as kubectl reads it, 0 to 511 in JSON). By default
-    /// 0444, or 0440 for a file that contains a value from a Secret.
+    /// 0444.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 511))]
     pub mode: Option<i32>,
@@ -457,7 +457,7 @@ pub enum Format {
 
 /// How keys with dots are read. Nested: a.b is the key b in the object a, and `a[0]` the first item
 /// of the list a. Literal: keys stay as they are written. By default, Nested for .properties
-/// documents and Literal for all others.
+/// documents. In all others, a key with dots overrides the path that an earlier layer has.
 #[derive(schemars::JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeyStyle {
     /// Dots and indexes in brackets separate the keys of nested objects and lists.
@@ -520,8 +520,7 @@ pub struct Validation {
     #[schemars(length(max = 64), extend("x-kubernetes-list-type" = "atomic"))]
     pub transitions: Vec<crate::Transition>,
 
-    /// What becomes of a change that breaks a file or a certificate: Hold or Warn. By default Hold
-    /// with spec.workload, and otherwise Warn.
+    /// What becomes of a change that breaks a file or a certificate: Hold or Warn. By default Hold.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accidents: Option<crate::Accidents>,
 }

@@ -6,8 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::{LayerFormat, Object, ValidationRule, config::any_object};
 
 /// What becomes of a change that breaks a file or a certificate. Hold: it waits for
-/// `kubectl quorate allow`. Warn: it is published with a warning. By default Hold with
-/// spec.workload, and otherwise Warn.
+/// `kubectl quorate allow`. Warn: it is published with a warning. By default Hold.
 #[derive(schemars::JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Accidents {
     /// The change waits.

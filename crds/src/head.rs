@@ -7,6 +7,7 @@
 //! fit are compressed into one key ([`Bundle::is_compressed`]).
 
 mod packed;
+mod salt;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,7 +28,10 @@ use crate::{
     names, unknown_field,
 };
 
-pub use self::packed::{COMPRESSED_KEY, MAX_PLAIN_BYTES, compressed_size};
+pub use self::{
+    packed::{COMPRESSED_KEY, MAX_PLAIN_BYTES, compressed_size},
+    salt::{SALT_BYTES, Salting},
+};
 
 /// The limit for the data of a Secret (kube-apiserver's `MaxSecretSize`).
 pub const MAX_BYTES: usize = 1024 * 1024;
@@ -62,6 +66,8 @@ pub struct Bundle {
     pub files: BTreeMap<String, BundleFile>,
     /// The layer that supplied each value, as JSON without the values. Empty if it would not fit.
     pub provenance: Vec<u8>,
+    /// What keeps readers of the hash from testing guesses of a password: see [`Salting`].
+    pub salt: Option<String>,
 }
 
 /// A manifest's entry for one file.
@@ -86,6 +92,10 @@ pub struct ManifestFile {
 pub struct Manifest {
     /// One entry for each file.
     pub files: Vec<ManifestFile>,
+    /// The salt, as the name of a field whose value is null. Older versions ignore such a field,
+    /// and so go on after a downgrade.
+    #[serde(flatten, with = "salt::field")]
+    pub salt: Option<String>,
 }
 
 impl Bundle {
@@ -108,13 +118,23 @@ impl Bundle {
                 secret: file.secret,
             })
             .collect();
-        Manifest { files }
+        let salt = self.salt.clone();
+        Manifest { files, salt }
     }
 
     /// The hash that identifies the content.
     #[must_use]
     pub fn hash(&self) -> String {
         self.manifest().hash()
+    }
+
+    /// The bundle without files and provenance, for those who keep only a revision's metadata.
+    #[must_use]
+    pub fn emptied(&self) -> Self {
+        Self {
+            salt: self.salt.clone(),
+            ..Self::default()
+        }
     }
 
     /// The size of a Secret's data with this bundle: files, manifest and provenance, in bytes.
@@ -548,6 +568,7 @@ impl Head {
                     .get(names::PROVENANCE_KEY)
                     .map(|p| p.0.clone())
                     .unwrap_or_default(),
+                salt: manifest.salt,
             },
             hash,
         })
@@ -631,6 +652,7 @@ mod tests {
             bytes: text.into(),
         };
         Bundle {
+            salt: None,
             files: files
                 .iter()
                 .map(|(path, text)| ((*path).to_owned(), file(text)))

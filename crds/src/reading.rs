@@ -4,8 +4,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The format of a key. By default, its extension determines it: .yaml, .yml, .json, .jsonc, .toml,
-/// .properties, .env, .ini, .cnf. Other keys are YAML, unless they hold a single value that YAML
-/// would change. Yaml11 reads yes, no, on and off as booleans. Text is one string, unchanged.
+/// .properties, .env, .ini, .cnf. Other keys are YAML, but one of a Secret that is placed by `at`
+/// is text, unless it is a mapping or list of several lines. With Yaml or Yaml11, scalars lose
+/// their spelling. Yaml11 reads yes, no, on and off as booleans. Text is one string, unchanged.
 #[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LayerFormat {
     /// YAML 1.2.
@@ -37,7 +38,8 @@ pub enum Variables {
 }
 
 /// Auto: a string becomes a number or a boolean if it overrides one, or if the schema asks for one.
-/// Keep: strings stay. By default they stay, with a warning if they override a number or a boolean.
+/// Keep: strings stay. By default, the strings of a source without types are converted, and other
+/// text over a boolean is refused.
 #[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Types {
     /// Strings are converted.

@@ -31,7 +31,7 @@ spec:
     at: /db
     secretRef: {name: web-db}
   access:
-    serviceAccounts: [default]
+    serviceAccounts: [web]    # not default, under which every pod could read the password
   files:
   - path: app/config.yaml
     from: /server

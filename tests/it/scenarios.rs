@@ -85,7 +85,7 @@ async fn a_config_is_published_validated_and_pinned() {
             mode(&env.path("web/nginx.conf")),
             mode(&env.path("web/db.env"))
         ),
-        (0o444, 0o440)
+        (0o444, 0o444)
     );
     env.reason("web", "Published").await;
 

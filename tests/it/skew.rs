@@ -4,6 +4,7 @@
 mod compression;
 mod defaults;
 mod helm_upgrade;
+mod merge_rules;
 
 use std::{
     fs,

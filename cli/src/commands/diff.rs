@@ -202,6 +202,7 @@ mod tests {
             None,
             revision,
             Bundle {
+                salt: None,
                 files,
                 provenance: Vec::new(),
             },

@@ -132,21 +132,6 @@ pub fn check(
             warnings.extend(warnings::of(&subject, &manifests, lines));
         }
     }
-    // Both know the words of YAML 1.1, and the manifests have more details.
-    let is_new = |new: &Finding| {
-        !new.reason.contains("Yaml11")
-            || warnings
-                .iter()
-                .all(|old| (old.file, old.position) != (new.file, new.position))
-    };
-    linter.warnings.retain(is_new);
-    // Both know empty keys, and only resolving knows what they delete.
-    warnings.retain(|old| {
-        let is_alike = |new: &Finding| {
-            (new.file, new.position, &new.object) == (old.file, old.position, &old.object)
-        };
-        !linter.warnings.iter().any(is_alike) || !old.reason.ends_with(warnings::NO_VALUE)
-    });
     warnings.append(&mut linter.warnings);
     let sorted = |mut findings: Vec<Finding>| {
         findings.sort_by_key(|finding| (finding.file, finding.position));
@@ -786,9 +771,9 @@ mod tests {
     }
 
     #[test]
-    fn values_of_documents_are_warned_of() {
+    fn values_that_lose_their_spelling_are_warned_of() {
         let web = "apiVersion: quorate.io/v1alpha1\nkind: DistributedConfig\nmetadata: {name: web}\nspec:\n  \
-                   files: [{path: a.yaml}]\n  layers:\n  - {name: l, at: /x, configMapRef: {name: m, key: a.yaml}}\n";
+                   files: [{path: a.json}]\n  layers:\n  - {name: l, at: /x, configMapRef: {name: m, key: a.yaml}}\n";
         let map = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: m}\ndata:\n  a.yaml: |\n    no: 1\n    \
                    debug: off\n    id: [1_000, 12e4]\n    order: :year\n    quoted: [\"no\", ':year', true, 1.5, '12:30']\n";
         let (report, _) = report(&[("web.yaml", web), ("m.yaml", map)], false);
@@ -804,20 +789,16 @@ mod tests {
                 )
             })
             .collect();
-        let text = "is a string in the files, but";
         assert_eq!(
             found,
             [
-                format!(
-                    "m.yaml:7:12: layer l, /x/debug: off {text} readers of YAML 1.1 parse it as false"
-                ),
-                format!(
-                    "m.yaml:8:10: layer l, /x/id/0: 1_000 {text} readers of YAML 1.1 parse it as 1000"
-                ),
-                "m.yaml:8:17: layer l, /x/id/1: 12e4 is read as 120000".to_owned(),
-                format!("m.yaml:9:12: layer l, /x/order: :year {text} Ruby parses it as a symbol"),
+                "web.yaml:5:12: file a.json, /x/debug: a word such as off, no or 1_000 is a string here",
+                "m.yaml:8:17: layer l, /x/id/1: 12e4 is read as 120000",
             ]
         );
+        let as_yaml = web.replace("a.json", "a.yaml");
+        let (kept, _) = super::tests::report(&[("web.yaml", &as_yaml), ("m.yaml", map)], false);
+        assert_eq!(kept.warnings, []);
     }
 
     #[test]
@@ -825,33 +806,15 @@ mod tests {
         let over = "  - name: over\n    inline:\n      receivers: {zipkin: , otlp: {}}\n      batch: # all\n      \
                     a: null\n      z: null\n";
         let reason = "the key has no value, so the files do not have it; write {} if they should, or null if not";
+        let dropped = "`kubectl apply`, Argo CD and Helm 3 drop a null from an inline layer, so it may \
+                       delete nothing; write it in a YAML document of a ConfigMap";
         assert_eq!(
             warnings("      a: 1\n      b:\n      z:\n", over),
             [
                 format!("15:19: layer over, /receivers/zipkin: {reason}"),
                 format!("16:7: layer over, /batch: {reason}"),
-            ]
-        );
-    }
-
-    #[test]
-    fn an_empty_key_gets_one_warning_at_its_line() {
-        let manifests = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: m}\ndata:\n  a.yml: |\n    \
-            shop.prices:\n---\napiVersion: quorate.io/v1alpha1\nkind: DistributedConfig\n\
-            metadata: {name: web}\nspec:\n  files: [{path: a.yaml}]\n  layers:\n  \
-            - {name: base, inline: {shop: {prices: 1, tax: 2}}}\n  \
-            - {name: own, configMapRef: {name: m, key: a.yml}, keys: Nested}\n  \
-            - {name: last, keys: Nested, inline: {\n      shop.tax: }}\n";
-        let (report, _) = report(&[("web.yaml", manifests)], false);
-        let found = report.warnings.iter().map(|warning| {
-            let cause = warning.message.split(';').next().unwrap();
-            format!("{}: {cause}", warning.line)
-        });
-        assert_eq!(
-            found.collect::<Vec<_>>(),
-            [
-                "6: layer own, /shop/prices: the key has no value, so it deletes what came before it",
-                "17: layer last, /shop.tax: the key has no value, so the files do not have it",
+                format!("17:7: layer over, /a: {dropped}"),
+                format!("18:7: layer over, /z: {dropped}"),
             ]
         );
     }

@@ -346,7 +346,7 @@ spec:
                  ==> app/config.yaml 0400\n\
                  port: 8443\n\
                  tls: false\n\
-                 ==> db.env 0440\n\
+                 ==> db.env 0444\n\
                  «redacted»: values from a Secret (--show-secrets)\n\
                  ==> keystore 0444\n\
                  (3 bytes, binary)\n"

@@ -10,6 +10,7 @@ use quorate_resolve::{SourceKind, yaml::Node};
 use serde_json::Value;
 
 use super::objects::{Finding, Foreign};
+use crate::options::Workload;
 use crate::pointer;
 
 /// The annotation that names the configs of a pod.
@@ -160,4 +161,45 @@ impl Foreign {
 fn text_at<'n>(node: &'n Node, path: &[&str]) -> &'n str {
     let (_, found, exists) = node.walk(path);
     found.text().filter(|_| exists).unwrap_or_default()
+}
+
+/// Whether a pod with this owner comes from the workload. A `ReplicaSet` or Job between them has
+/// the workload's name and a suffix.
+#[must_use]
+pub fn makes(workload: &Workload, owner: &Value) -> bool {
+    let name = owner["name"].as_str().unwrap_or_default();
+    let stem = name.rsplit_once('-').map_or("", |(stem, _)| stem);
+    let (kind, name) = match owner["kind"].as_str().unwrap_or_default() {
+        "ReplicaSet" => ("Deployment", stem),
+        "Job" => ("CronJob", stem),
+        kind => (kind, name),
+    };
+    workload.kind.name == kind && workload.name == name
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_pod_belongs_to_the_workload_of_its_owner() {
+        for (workload, kind, name, expected) in [
+            ("deploy/web", "ReplicaSet", "web-5d9c", true),
+            ("deploy/web", "ReplicaSet", "web-worker-5d9c", false),
+            ("deploy/web", "Job", "web-migrate", false),
+            ("cj/web", "Job", "web-29000000", true),
+            ("sts/web", "StatefulSet", "web", true),
+            ("ds/web", "StatefulSet", "web", false),
+        ] {
+            let owner = json!({"kind": kind, "name": name});
+            assert_eq!(
+                makes(&workload.parse().unwrap(), &owner),
+                expected,
+                "{owner}"
+            );
+        }
+        assert!(!makes(&"deploy/web".parse().unwrap(), &Value::Null));
+    }
 }

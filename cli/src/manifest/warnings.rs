@@ -1,11 +1,10 @@
 //! Finds what is valid in a config, but probably not meant: inline values that kubectl reads by the
-//! rules of YAML 1.1, values of YAML documents that these rules take for something else than the
-//! files have, keys that the files lack since they have no value, and schema formats that nobody
-//! checks.
+//! rules of YAML 1.1 or drops, numbers of YAML documents that other formats write differently, and
+//! schema formats that nobody checks.
 
-use quorate_crds::{DistributedConfig, KeyStyle, Layer};
+use quorate_crds::{DistributedConfig, File, Format, KeyStyle, Layer};
 use quorate_resolve::{
-    Merged, Position, SourceKind, SourceRef, Syntax, Tree, is_known_format, keys,
+    FormatOptions, Merged, Position, SourceKind, SourceRef, Syntax, Tree, is_known_format, keys,
     yaml::{Entry, Kind, Node, parse},
 };
 
@@ -16,8 +15,12 @@ use super::{
 use crate::pointer;
 
 /// The warning about a key such as `batch:`.
-pub const NO_VALUE: &str = "the key has no value, so the files do not have it; write {} if they \
+const NO_VALUE: &str = "the key has no value, so the files do not have it; write {} if they \
                             should, or null if not";
+
+/// The warning about a null that should delete a value.
+const DROPPED_NULL: &str = "`kubectl apply`, Argo CD and Helm 3 drop a null from an inline layer, so \
+                            it may delete nothing; write it in a YAML document of a ConfigMap";
 
 /// The lines of a file. Those that are not ASCII come with the offset of each character, since a
 /// minified document asks for thousands of columns in one line.
@@ -84,7 +87,9 @@ pub fn of(subject: &Subject<'_>, manifests: &Manifests, lines: &Lines<'_>) -> Ve
             search.path = path_of(layer);
             search.values(layer, inline);
         }
-        search.found.extend(of_document(subject, layer, manifests));
+        if config.spec.files.iter().any(loses_spelling) {
+            search.found.extend(of_document(subject, layer, manifests));
+        }
     }
     let (_, schema, exists) = object.node.walk(&["spec", "validation", "schema"]);
     let validation = config.spec.validation.as_ref();
@@ -99,6 +104,12 @@ pub fn of(subject: &Subject<'_>, manifests: &Manifests, lines: &Lines<'_>) -> Ve
         .sort_by_key(|finding| (finding.file, finding.position));
     search.found.dedup();
     search.found
+}
+
+/// Whether a file has the values of a YAML layer, and not their spelling.
+fn loses_spelling(file: &File) -> bool {
+    let is_copy = file.config_map_key_ref.is_some() || file.secret_key_ref.is_some();
+    !is_copy && (file.template.is_some() || FormatOptions::from(file).format != Format::Yaml)
 }
 
 /// Returns the warnings of the YAML document in a ConfigMap that a layer refers to.
@@ -177,9 +188,9 @@ impl Search<'_> {
                     self.below(key, |this| {
                         if !this.is_document {
                             this.misread(layer, entry.position, &entry.key);
+                            this.null(layer, entry);
                         }
                         this.values(layer, &entry.node);
-                        this.without_value(layer, entry);
                     });
                 }
             }
@@ -204,19 +215,14 @@ impl Search<'_> {
             return;
         };
         let is_text = matches!(read, "true" | "false") || written.contains('_');
-        let reason = if self.is_document && is_text {
-            format!(
-                "{written} is a string in the files, but readers of YAML 1.1 parse it as {read}; \
-                 write {read}, or {written:?} if it is a string"
-            )
-        } else if self.is_document {
+        let reason = if self.is_document {
             format!("{written} is read as {read}; write {written:?} if it is a string")
         } else {
             format!("kubectl reads {written} as {read}; write {written:?} if it is a string")
         };
-        // In a document, an integer with a leading zero is a problem, and reported as such.
-        let is_problem = written.starts_with('0') && !written.contains('.') && !is_text;
-        if !(self.is_document && is_problem) {
+        // The resolver reports the words of a document, and its integers with a leading zero.
+        let is_reported = is_text || (written.starts_with('0') && !written.contains('.'));
+        if !(self.is_document && is_reported) {
             self.warn(layer, at, &reason);
         }
     }
@@ -227,13 +233,7 @@ impl Search<'_> {
         if !self.lines.rest(at).is_some_and(is_plain) {
             return;
         }
-        if self.is_document && is_symbol(text) {
-            let reason = format!(
-                "{text} is a string in the files, but Ruby parses it as a symbol; copy the document \
-                 with a file's configMapKeyRef if it is one"
-            );
-            self.warn(layer, at, &reason);
-        } else if !self.is_document && is_base_60(text) {
+        if !self.is_document && is_base_60(text) {
             let reason = format!(
                 "kubectl reads {text} as a string, but tools with YAML 1.1, such as Ansible, as a \
                  number; write {text:?}"
@@ -242,9 +242,9 @@ impl Search<'_> {
         }
     }
 
-    /// Warns if the files lack a key that has no value, such as `batch:`. To delete a key, most
-    /// people write null.
-    fn without_value(&mut self, layer: &Layer, entry: &Entry) {
+    /// Warns of an inline null that should delete a value, and of a key such as `batch:` that the
+    /// files lack.
+    fn null(&mut self, layer: &Layer, entry: &Entry) {
         let is_blank = |value: &str| value.is_empty() || value.starts_with(['#', ',', '}']);
         let is_written = |line: &str| {
             // YAML allows 1,024 characters before the colon.
@@ -252,17 +252,20 @@ impl Search<'_> {
             let value = line.split_once(':').map(|(_, value)| value.trim_start());
             !value.is_some_and(is_blank)
         };
-        if entry.node.kind != Kind::Null || self.lines.rest(entry.position).is_none_or(is_written) {
+        if entry.node.kind != Kind::Null {
             return;
         }
+        let is_omitted = !self.lines.rest(entry.position).is_none_or(is_written);
         let (at, written) = self.path.split_at(path_of(layer).len());
         let tokens = written.iter().flat_map(|key| match layer.keys {
             Some(KeyStyle::Nested) => keys::split(key).iter().map(ToString::to_string).collect(),
             _ => vec![key.clone()],
         });
         let path: Vec<String> = at.iter().cloned().chain(tokens).collect();
-        if (self.subject.merged).is_some_and(|merged| removes(layer, merged, &path)) {
-            self.warn(layer, entry.position, NO_VALUE);
+        match (self.subject.merged).and_then(|merged| effect_of_null(layer, merged, &path)) {
+            Some(_) if is_omitted => self.warn(layer, entry.position, NO_VALUE),
+            Some(Effect::Deletes) => self.warn(layer, entry.position, DROPPED_NULL),
+            Some(Effect::Vanishes) | None => {}
         }
     }
 
@@ -301,30 +304,31 @@ impl Search<'_> {
     }
 }
 
-/// Whether the merged value lacks a key because of the layer's null, and not of a later one.
-fn removes(layer: &Layer, merged: &Merged, path: &[String]) -> bool {
+/// Why the merged value lacks the key of a null.
+enum Effect {
+    /// The null has deleted an earlier value.
+    Deletes,
+    /// There was nothing to delete.
+    Vanishes,
+}
+
+/// Returns the effect of the layer's null, unless it stays or a later layer decides.
+fn effect_of_null(layer: &Layer, merged: &Merged, path: &[String]) -> Option<Effect> {
     let mut part = &merged.tree;
     for key in path {
         let Tree::Object { members, .. } = part else {
-            return false;
+            return None;
         };
         match members.get(key) {
-            None => return true,
+            None => return Some(Effect::Vanishes),
             Some(member) if matches!(member, Tree::Deleted { .. }) => {
-                return merged.winner(member) == Some(layer.name.as_str());
+                let is_own = merged.winner(member) == Some(layer.name.as_str());
+                return is_own.then_some(Effect::Deletes);
             }
             Some(member) => part = member,
         }
     }
-    false
-}
-
-/// Whether a plain scalar is like `:year`, which Ruby's configurations use for names.
-fn is_symbol(text: &str) -> bool {
-    text.strip_prefix(':').is_some_and(|name| {
-        name.starts_with(|c: char| c.is_ascii_alphabetic())
-            && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
-    })
+    None
 }
 
 /// Whether a plain scalar is like `12:30` or `1:30.5`, which YAML 1.1 takes for numbers of base 60.

@@ -3,6 +3,7 @@
 use std::{fmt, str::FromStr};
 
 use clap::Args;
+use kube::api::{ApiResource, GroupVersionKind};
 use quorate_coordination::lock::object_name;
 use quorate_crds::WorkloadRef;
 use quorate_resolve::{SourceKind, SourceRef};
@@ -78,7 +79,7 @@ pub struct AdoptArgs {
     pub hide_token: bool,
 
     /// Accept that other pods of the workload's service account can read secret files. The
-    /// warning then gives no advice.
+    /// account default needs this.
     #[arg(long, conflicts_with = "plain")]
     pub allow_shared_account: bool,
 
@@ -155,6 +156,13 @@ impl WorkloadKind {
             "/spec/jobTemplate/spec/template",
         ),
     ];
+
+    /// The resource for the API server.
+    #[must_use]
+    pub fn api_resource(self) -> ApiResource {
+        let (_, group) = self.resource.split_once('.').unwrap_or_default();
+        ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1", self.name))
+    }
 
     const fn new(name: &'static str, resource: &'static str, template: &'static str) -> Self {
         Self {

@@ -256,7 +256,7 @@ fn of_head(traced: &Traced, head: &Head, prefix: &str, is_confirmed: bool) -> Re
         .ok()
         .filter(|done| done.notes.unknown.is_empty());
     let own = whole.map(|done| &done.bundle);
-    let has_same_files = own.is_some_and(|own| own.hash() == head.hash);
+    let has_same_files = own.is_some_and(|own| own.files == head.bundle.files);
     let is_same =
         has_same_files && own.and_then(stored_provenance) == stored_provenance(&head.bundle);
     let other_cluster = other_cluster(config, head).filter(|_| !has_same_files);

@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use quorate_crds::DistributedConfig;
+use quorate_crds::{DistributedConfig, Phase};
 use quorate_resolve::{
     Merged, Problem, ProblemKind, Problems, Resolution, SourceKind, SourceRef, Sources,
     difference::unvalidated,
@@ -54,6 +54,37 @@ pub struct Traced {
     owners: BTreeMap<SourceRef, Arc<Self>>,
 }
 
+fn gives_published_files(
+    config: &DistributedConfig,
+    result: &Result<Resolution, Problems>,
+) -> bool {
+    let published = config.status.as_ref().and_then(|of| of.hash.as_ref());
+    result.as_ref().is_ok_and(|done| {
+        let has_files = !done.bundle.files.is_empty();
+        has_files && done.notes.unknown.is_empty() && Some(&done.bundle.hash()) == published
+    })
+}
+
+/// Resolves by the current merge rules, unless the pods have what the old ones give.
+fn resolve_as_published(
+    config: &DistributedConfig,
+    sources: &mut Sources,
+) -> Result<Resolution, Problems> {
+    let current = resolve_change(config, sources, None);
+    let is_at_rest = config.status.as_ref().is_some_and(|status| {
+        status.phase == Some(Phase::Published)
+            && status.observed_generation == config.metadata.generation
+    });
+    if !is_at_rest || gives_published_files(config, &current) {
+        return current;
+    }
+    sources.has_old_rules = true;
+    let old = resolve_change(config, sources, None);
+    sources.has_old_rules =
+        gives_published_files(config, &old) || (current.is_err() && old.is_ok());
+    if sources.has_old_rules { old } else { current }
+}
+
 #[derive(Default)]
 pub struct Tracer {
     shared: BTreeMap<SourceRef, Arc<Traced>>,
@@ -82,12 +113,8 @@ impl Tracer {
             owners.insert(file.config, owner);
         }
         self.open.remove(&reference);
-        let resolution = resolve_change(config, &sources, None);
-        let published = config.status.as_ref().and_then(|of| of.hash.as_ref());
-        let is_published = resolution.as_ref().is_ok_and(|done| {
-            let has_files = !done.bundle.files.is_empty();
-            has_files && done.notes.unknown.is_empty() && Some(&done.bundle.hash()) == published
-        });
+        let resolution = resolve_as_published(config, &mut sources);
+        let is_published = gives_published_files(config, &resolution);
         if is_published {
             doubts.clear();
         }

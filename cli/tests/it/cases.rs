@@ -92,8 +92,8 @@ fn files_keep_the_order_of_their_source() {
         &[
             (
                 "gateway/application.yml",
-                "zuul:\n  routes:\n    vip-orders:\n      path: \"/orders/vip/**\"\n      serviceId: vip\n    all-orders:\n      \
-                 path: \"/orders/**\"\n      serviceId: plain\nsecurity:\n  firewalls:\n    toolbar:\n      pattern: \"^/_tools\"\n      \
+                "zuul:\n  routes:\n    vip-orders:\n      path: /orders/vip/**\n      serviceId: vip\n    all-orders:\n      \
+                 path: /orders/**\n      serviceId: plain\nsecurity:\n  firewalls:\n    toolbar:\n      pattern: ^/_tools\n      \
                  security: false\n    main:\n      lazy: true\n",
             ),
             (
@@ -123,7 +123,7 @@ fn merge_keys_of_own_anchors_are_merged() {
                 "rails/database.yml",
                 "default:\n  adapter: postgresql\n  pool: 5\nproduction:\n  adapter: postgresql\n  pool: 20\n  database: shop_production\n",
             ),
-            ("merge-list/both.yaml", "z: 3\nx: 1\n\"y\": 2\n"),
+            ("merge-list/both.yaml", "z: 3\nx: 1\ny: 2\n"),
             ("merge-quoted/quoted.yaml", "!!str \"<<\":\n  x: 1\n"),
         ],
         &[],

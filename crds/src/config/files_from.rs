@@ -23,8 +23,7 @@ pub struct FilesFrom {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub config_maps: Option<ConfigMapSelection>,
 
-    /// Permission bits of the files, 0 to 0777 (0 to 511 in JSON). By default 0444, or 0440 for a
-    /// Secret.
+    /// Permission bits of the files, 0 to 0777 (0 to 511 in JSON). By default 0444.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 511))]
     pub mode: Option<i32>,

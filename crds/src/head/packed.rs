@@ -118,6 +118,7 @@ mod tests {
             (path.to_owned(), file)
         };
         let bundle = Bundle {
+            salt: None,
             files: files.iter().map(file).collect(),
             provenance: b"{}".to_vec(),
         };

@@ -2,11 +2,13 @@
 
 use quorate_crds::{
     DistributedConfig, DistributedConfigSpec, File,
-    head::{Bundle, MAX_BYTES},
+    head::{Bundle, MAX_BYTES, SALT_BYTES},
 };
 
 use crate::{
-    Notes, change, conversions, file_rules,
+    Notes, change,
+    compat::MergeRules,
+    conversions, file_rules,
     files::{self, Renderer},
     files_from, layers,
     masked::MaskedFiles,
@@ -87,11 +89,6 @@ pub fn resolve_observed(
             Err(problem) => problems.push(problem),
         }
     }
-    problems.extend(
-        merged
-            .as_ref()
-            .and_then(|merged| likely_cause(merged, &problems)),
-    );
     if !root.spec.files_from.is_empty() {
         observer(Location::Field("filesFrom"));
         problems.extend(files_from::add(root, sources, &mut bundle, &mut notes));
@@ -100,6 +97,14 @@ pub fn resolve_observed(
         Some(_) => bundle.stored_size(),
         None => bundle.size(),
     };
+    // The operator adds a salt to files with a Secret's value.
+    let has_secret = bundle.files.values().any(|file| file.secret);
+    let stored = stored
+        + if has_secret && !sources.has_old_rules {
+            SALT_BYTES
+        } else {
+            0
+        };
     problems.extend(too_large(&root.spec, &bundle, stored, &rendered));
     problems.extend(file_rules::check(&root.spec, &bundle, &mut notes, observer));
     for curable in problems.extract_if(.., |problem| problem.kind == ProblemKind::Warning) {
@@ -115,11 +120,14 @@ pub fn resolve_observed(
         let masked = MaskedFiles::render(root, &merged.tree, &bundle);
         // Provenance only explains values, so a lack of space for it must not prevent publishing.
         let fits = |json: &Vec<u8>| stored + json.len() <= MAX_BYTES;
-        let with =
-            |values: StoredValues| Some(masked.to_json_with(&provenance, &values)).filter(fits);
-        bundle.provenance = with(StoredValues::of(&root.spec, &merged.tree, &bundle, &masked))
-            .or_else(|| with(StoredValues::default()))
-            .or_else(|| Some(provenance.to_json()).filter(fits))
+        let rules = MergeRules::used_for(root, sources);
+        let with = |masked: &MaskedFiles, values: StoredValues| {
+            Some(masked.to_json_with(&provenance, &values, &rules)).filter(fits)
+        };
+        let values = StoredValues::of(&root.spec, &merged.tree, &bundle, &masked);
+        bundle.provenance = with(&masked, values)
+            .or_else(|| with(&masked, StoredValues::default()))
+            .or_else(|| with(&MaskedFiles::default(), StoredValues::default()))
             .unwrap_or_default();
     }
     let doubts = |merged| {
@@ -162,19 +170,6 @@ fn idle_validation(spec: &DistributedConfigSpec, merged: &Merged) -> Option<Prob
          check these files with validation.files"
     );
     Some(warning(reason).within(location))
-}
-
-/// A failure has no warnings, but a file that became one string explains why values are missing.
-fn likely_cause(merged: &Merged, problems: &[Problem]) -> Option<Problem> {
-    let is_about_values = |problem: &&Problem| {
-        !matches!(
-            problem.kind,
-            ProblemKind::PathInvalid | ProblemKind::SourceMissing | ProblemKind::Warning
-        )
-    };
-    let mut cause = *merged.notes.whole_file.clone()?;
-    cause.kind = problems.iter().find(is_about_values)?.kind;
-    Some(cause)
 }
 
 /// Whether two bundles of the same files have the same values, perhaps with other quotes or another

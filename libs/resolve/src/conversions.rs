@@ -42,7 +42,13 @@ impl Search<'_> {
             }
             path.pop();
         }
-        let Tree::Leaf { value, key, .. } = part else {
+        let Tree::Leaf {
+            value,
+            spelling,
+            key,
+            ..
+        } = part
+        else {
             return None;
         };
         let (syntax, template) = (files::syntax_of(self.file), self.file.template.as_deref());
@@ -57,6 +63,14 @@ impl Search<'_> {
         let has_syntax =
             |part: &Value| matches!(part, Value::String(text) if !is_plain_in_ini(text));
         let is_used = |text: &str| WHOLE.iter().chain([&name]).any(|word| text.contains(word));
+        let keeps_types = matches!(syntax, Syntax::Json | Syntax::Toml);
+        let has_word = || spelling.as_ref().is_some_and(|of| of.has_word_in(value));
+        if template.map_or(keeps_types, is_used) && has_word() {
+            return Some(
+                "a word such as off, no or 1_000 is a string here; set its layer's `format: Yaml11` \
+                 if your program needs a boolean or a number, or put the word in quotes",
+            );
+        }
         let is_confirmed = || {
             let mut layers = self.spec.layers.iter();
             let winner = self.merged.winner(part);

@@ -133,7 +133,8 @@ pub fn documents(
     });
     let values = match parse(&file.bytes, syntax) {
         Ok(value) if chosen.is_none() => Ok(vec![value]),
-        _ => parse::documents(&file.bytes, syntax, false).map(|(values, _)| values),
+        _ => parse::documents(&file.bytes, syntax, false)
+            .map(|(all, _)| all.into_iter().map(|document| document.value).collect()),
     };
     let mut values = values.map_err(|error| {
         let mut error = error.naming_invisible(&file.bytes);

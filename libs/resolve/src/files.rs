@@ -4,7 +4,7 @@ use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, File, Format, KeyRef, head::BundleFile};
 
 use crate::{
-    format::{self, FormatOptions},
+    format::{self, FormatOptions, php},
     parse::{Syntax, parse},
     pointer,
     problem::{Location, Problem, ProblemKind, missing, missing_key},
@@ -12,6 +12,10 @@ use crate::{
     template::Templates,
     tree::Tree,
 };
+
+/// The mode of all files by default. As with a Secret volume, only the mount decides who may read a
+/// password, because a process that changes its user also loses its groups.
+pub const DEFAULT_MODE: u32 = 0o444;
 
 /// The inputs of a config's files.
 pub struct Renderer<'a> {
@@ -36,7 +40,9 @@ impl Renderer<'_> {
             &file.config_map_key_ref,
             &file.secret_key_ref,
         ) {
-            (None, None, None) => tree.map(|tree| render_value(file, tree)).transpose(),
+            (None, None, None) => tree
+                .map(|tree| render_value(file, tree, sources))
+                .transpose(),
             (Some(template), None, None) => tree
                 .map(|tree| self.templates.render(template, tree))
                 .transpose(),
@@ -50,9 +56,8 @@ impl Renderer<'_> {
         let Some((bytes, secret)) = content.map_err(with_path)? else {
             return Ok(None);
         };
-        let default = if secret { 0o440 } else { 0o444 };
         let mode = match file.mode {
-            None => default,
+            None => sources.default_mode(secret),
             Some(mode) => u32::try_from(mode)
                 .ok()
                 .filter(|mode| *mode <= 0o777)
@@ -72,6 +77,7 @@ impl Renderer<'_> {
 
 /// Whether two texts for a file have the same value. Copies and templates have the form that the
 /// user chose, so it counts.
+#[must_use]
 pub fn has_same_value(file: &File, one: &[u8], other: &[u8]) -> bool {
     let is_copied = file.config_map_key_ref.is_some() || file.secret_key_ref.is_some();
     if is_copied || file.template.is_some() {
@@ -95,7 +101,7 @@ pub fn syntax_of(file: &File) -> Syntax {
     }
 }
 
-fn render_value(file: &File, tree: &Tree) -> Result<(Vec<u8>, bool), Problem> {
+fn render_value(file: &File, tree: &Tree, sources: &Sources) -> Result<(Vec<u8>, bool), Problem> {
     let from = file.from.as_deref().unwrap_or_default();
     let problem = |reason: &str| Problem::new(ProblemKind::FormatFailed, reason);
     let options = FormatOptions::from(file);
@@ -104,9 +110,13 @@ fn render_value(file: &File, tree: &Tree) -> Result<(Vec<u8>, bool), Problem> {
     }
     let tokens = pointer::tokens(from)
         .ok_or_else(|| problem("`from` is not a JSON pointer").pointer(from))?;
-    let part = tree
+    let mut part = tree
         .at(&tokens)
         .ok_or_else(|| problem(&nothing_at(tree, &tokens)).pointer(from))?;
+    if options.format == Format::Ini && !sources.has_old_rules && php::is_for_php(&file.path, &part)
+    {
+        php::quote_passwords(part.to_mut());
+    }
     let bytes = format::render(&part, options).map_err(|error| {
         let below = part.shown_path(&pointer::tokens(&error.pointer).unwrap_or_default());
         problem(&error.reason).pointer(&pointer::of(tokens.iter().chain(&below)))

@@ -9,7 +9,7 @@ use crate::{
     flat::Part,
     limits::MAX_DEPTH,
     pointer,
-    tree::{Origin, Tree},
+    tree::{KeyTraits, Origin, Tree},
     value::Value,
 };
 
@@ -87,8 +87,9 @@ pub(crate) struct KeyError {
 pub(crate) enum KeyErrorKind {
     /// An index without the one before it.
     #[error(
-        "the list has no item {0}, but a later one; number the items from 0 without gaps, or keep \
-         the keys as they are by `keys: Literal` in the layer"
+        "the list has no item {0}, but a later one; keys with brackets replace a whole list, so number \
+         its items from 0 without gaps, or change one item of an earlier list by a key such as \
+         hosts.1.port, or keep the keys as they are by `keys: Literal` in the layer"
     )]
     Gap(usize),
     /// The keys ask for two kinds of value.
@@ -138,6 +139,8 @@ pub(crate) fn nested_patch(
 /// A value while keys are put into it.
 #[derive(Default)]
 struct Slot {
+    /// Whether the document has an object here, and not only a step of a key.
+    is_written: bool,
     own: Option<Value>,
     members: IndexMap<String, Slot>,
     items: BTreeMap<usize, Slot>,
@@ -147,6 +150,7 @@ impl Slot {
     fn put(&mut self, value: Value, depth: usize) -> Result<(), KeyError> {
         let value = match value {
             Value::Object(members) => {
+                self.is_written = true;
                 return members
                     .into_iter()
                     .try_for_each(|(key, member)| self.put_member(&key, member, depth));
@@ -212,7 +216,10 @@ impl Slot {
         Ok(Tree::Object {
             members,
             own: own.map(Box::new),
-            key: origin.key(),
+            key: KeyTraits {
+                is_step: !self.is_written,
+                ..origin.key()
+            },
             layers: vec![origin.layer],
         })
     }

@@ -6,8 +6,11 @@ use kube::ResourceExt;
 use quorate_crds::{ConfigRef, DistributedConfig, Layer, Types};
 
 use crate::{
-    Notes, difference, document, graph,
+    Notes, difference,
+    document::{self, Typing},
+    graph,
     limits::{MAX_CONFIGS, MAX_DEPTH, MAX_HOPS, MAX_LAYERS},
+    overrides::{self, Overrides},
     pointer,
     problem::{Location, Observer, Problem, ProblemKind, Problems, invalid, missing},
     provenance::Merged,
@@ -15,7 +18,6 @@ use crate::{
     shared::SharedRef,
     sources::{SourceKind, SourceRef, Sources},
     tree::Tree,
-    types::Overrides,
     unknown::Gap,
     weight::{Budget, LimitError, Place},
 };
@@ -140,24 +142,38 @@ impl Merger<'_> {
             notes: Notes::default(),
             patches: Vec::new(),
         };
-        let (mut problems, mut converted) = (Vec::new(), Vec::new());
+        let (mut problems, mut convertible) = (Vec::new(), schema::Convertible::default());
         for layer in &config.spec.layers {
             let first = merged.layers.len();
             self.open_layers.push(layer.name.clone());
             self.announce(Location::Whole);
-            if let Err(found) = self.layer_or_gap(config, layer, &mut merged) {
-                problems.extend(found.into_iter().map(|problem| problem.layer(&layer.name)));
-            }
+            let typing = self.layer_or_gap(config, layer, &mut merged);
             self.open_layers.pop();
-            if layer.types == Some(Types::Auto) {
-                converted.extend(first..merged.layers.len());
+            let indexes = first..merged.layers.len();
+            match (typing, layer.types) {
+                (Err(found), _) => {
+                    problems.extend(found.into_iter().map(|problem| problem.layer(&layer.name)));
+                }
+                (_, Some(Types::Auto)) => convertible.strings.extend(indexes),
+                (_, Some(Types::Keep)) => {}
+                _ if self.sources.has_old_rules || layer.inline.is_some() => {}
+                (Ok(Typing::Values), None) => convertible.words.extend(indexes),
+                (Ok(Typing::Strings | Typing::Keys), None) => convertible.strings.extend(indexes),
             }
         }
-        if let Some(schema) = schema_of(config).filter(|_| !converted.is_empty()) {
+        if let Some(schema) = schema_of(config).filter(|_| !convertible.is_empty()) {
             self.announce(Location::Schema);
-            schema::convert(schema, &mut merged.tree, &converted);
+            schema::convert(schema, &mut merged.tree, &convertible);
         }
-        document::empty_keys::warn(&config.spec, &mut merged);
+        if !self.sources.has_old_rules {
+            overrides::quote_loggers(&mut merged.tree);
+            for found in std::mem::take(&mut merged.notes.profiles).findings() {
+                match found.kind {
+                    ProblemKind::Warning => merged.notes.warn(found),
+                    _ => problems.push(found),
+                }
+            }
+        }
         self.chain.pop();
         if problems.is_empty() {
             Ok(merged)
@@ -166,13 +182,14 @@ impl Merger<'_> {
         }
     }
 
-    /// Merges a layer, or leaves a gap if its source is unknown.
+    /// Merges a layer, or leaves a gap if its source is unknown. Returns what the source can
+    /// express.
     fn layer_or_gap(
         &mut self,
         config: &DistributedConfig,
         layer: &Layer,
         merged: &mut Merged,
-    ) -> Result<(), Vec<Problem>> {
+    ) -> Result<Typing, Vec<Problem>> {
         let result = self.layer(config, layer, merged);
         let is_absent = merged.notes.absent.last() == Some(&layer.name);
         let is_missing = result.as_ref().is_err_and(|problems| {
@@ -194,7 +211,7 @@ impl Merger<'_> {
             next_layer: u16::try_from(merged.layers.len()).unwrap_or(u16::MAX),
             is_absent: is_absent && !is_unread,
         });
-        Ok(())
+        Ok(Typing::Values)
     }
 
     fn layer(
@@ -202,74 +219,12 @@ impl Merger<'_> {
         config: &DistributedConfig,
         layer: &Layer,
         merged: &mut Merged,
-    ) -> Result<(), Vec<Problem>> {
-        let sources = [
-            layer.inline.is_some(),
-            layer.config_map_ref.is_some(),
-            layer.secret_ref.is_some(),
-            layer.config_ref.is_some(),
-        ];
-        if sources.into_iter().filter(|given| *given).count() != 1 {
-            return Err(vec![invalid(
-                "a layer needs exactly one of inline, configMapRef, secretRef, configRef",
-            )]);
-        }
-        let object = layer.config_map_ref.as_ref().or(layer.secret_ref.as_ref());
-        let describes_a_key = layer.format.is_some()
-            || layer.document.is_some()
-            || !layer.profiles.is_empty()
-            || layer.variables.is_some();
-        if describes_a_key && object.is_none_or(|object| object.key.is_none()) {
-            return Err(vec![invalid(
-                "format, document, profiles and variables describe one key; name it in configMapRef or secretRef",
-            )]);
-        }
-        let at = layer.at.as_deref().unwrap_or_default();
-        let tokens = pointer::tokens(at).ok_or_else(|| {
-            let reason = format!("at: {at:?} is not a JSON pointer; write it as /a/b");
-            vec![invalid(reason).within(Location::Field("at"))]
-        })?;
-        if tokens.len() > MAX_DEPTH {
-            return Err(vec![
-                invalid(LimitError::Depth.to_string()).within(Location::Field("at")),
-            ]);
-        }
+    ) -> Result<Typing, Vec<Problem>> {
+        let tokens = checked_place(layer)?;
         let index = u16::try_from(merged.layers.len()).unwrap_or(u16::MAX);
-        let patches = if let Some(target) = &layer.config_ref {
-            if layer.keys.is_some() {
-                let reason = "keys has no effect on a configRef; set it in the layers of the \
-                              config that this one refers to";
-                return Err(vec![invalid(reason).within(Location::Field("keys"))]);
-            }
-            let file = SharedRef::of(config, target);
-            let found = match &file {
-                Some(file) => self.published(config, file, target.optional, !tokens.is_empty())?,
-                None => self.referenced(config, target)?,
-            };
-            let Some(target) = found else {
-                merged.notes.absent.push(layer.name.clone());
-                return Ok(());
-            };
-            self.budget
-                .take_tree(&target.tree, Place::at(&tokens))
-                .map_err(|error| vec![invalid(error.to_string()).pointer(at)])?;
-            merged.hops = merged.hops.max(target.hops + 1);
-            merged.layers.extend(file.map(|_| layer.name.clone()));
-            let names = target.layers.iter();
-            merged
-                .layers
-                .extend(names.map(|inner| format!("{}/{inner}", layer.name)));
-            merged.notes.include(&layer.name, &target.notes);
-            let gaps = target.gaps().iter();
-            (merged.notes.gaps).extend(gaps.map(|gap| gap.nested_at(&tokens, index)));
-            let inner = target.patches.iter().cloned();
-            (merged.patches).extend(inner.map(|patch| patch.nested_at(&tokens, index)));
-            vec![
-                target
-                    .tree
-                    .with_layer_offset(index)
-                    .nested_at(&tokens, index),
-            ]
+        let (patches, typing) = if let Some(target) = &layer.config_ref {
+            let patch = self.reference_patch(config, (layer, target), &tokens, merged)?;
+            (Vec::from_iter(patch), Typing::Values)
         } else {
             let earlier = merged.tree.at(&tokens);
             let mut reader = document::Reader {
@@ -282,20 +237,18 @@ impl Merger<'_> {
                 index,
                 tokens: &tokens,
                 keeps_nulls: is_first_at(&tokens, config, layer, merged),
+                typing: Typing::Values,
                 notes: &mut merged.notes,
             };
             let patches = reader.patches().map_err(|problem| vec![problem])?;
-            if patches.is_empty() {
-                merged.notes.absent.push(layer.name.clone());
-            }
             merged
                 .layers
                 .extend(patches.iter().map(|_| layer.name.clone()));
-            if self.keeps_patches {
-                merged.patches.extend_from_slice(&patches);
-            }
-            patches
+            (patches, reader.typing)
         };
+        if patches.is_empty() {
+            merged.notes.absent.push(layer.name.clone());
+        }
         if merged.layers.len().max(merged.notes.absent.len()) > MAX_LAYERS {
             return Err(vec![invalid(format!(
                 "there are more than {MAX_LAYERS} layers, referenced ones included"
@@ -303,12 +256,16 @@ impl Merger<'_> {
         }
         for mut patch in patches {
             let mut overrides = Overrides {
-                types: layer.types,
-                has_schema: schema_of(config).is_some(),
+                layer,
+                typing,
+                at: &tokens,
+                schema: schema_of(config),
                 earlier: &merged.tree,
+                has_old_rules: self.sources.has_old_rules,
                 found: Vec::new(),
             };
-            overrides.adapt(&mut patch, &merged.tree, &mut Vec::new());
+            overrides.align(&mut patch);
+            overrides.adapt(&mut patch);
             let (warnings, problems): (Vec<_>, Vec<_>) = overrides
                 .found
                 .into_iter()
@@ -319,9 +276,53 @@ impl Merger<'_> {
             for warning in warnings {
                 merged.notes.warn(warning.layer(&layer.name));
             }
+            if self.keeps_patches && layer.config_ref.is_none() {
+                merged.patches.push(patch.clone());
+            }
             merged.tree.merge(patch);
         }
-        Ok(())
+        Ok(typing)
+    }
+
+    /// Returns the patch of a layer with a configRef, or `None` if that is optional and missing.
+    fn reference_patch(
+        &mut self,
+        config: &DistributedConfig,
+        (layer, target): (&Layer, &ConfigRef),
+        tokens: &[String],
+        merged: &mut Merged,
+    ) -> Result<Option<Tree>, Vec<Problem>> {
+        if layer.keys.is_some() {
+            let reason = "keys has no effect on a configRef; set it in the layers of the config \
+                          that this one refers to";
+            return Err(vec![invalid(reason).within(Location::Field("keys"))]);
+        }
+        let file = SharedRef::of(config, target);
+        let found = match &file {
+            Some(file) => self.published(config, file, target.optional, !tokens.is_empty())?,
+            None => self.referenced(config, target)?,
+        };
+        let Some(target) = found else {
+            return Ok(None);
+        };
+        let at = layer.at.as_deref().unwrap_or_default();
+        self.budget
+            .take_tree(&target.tree, Place::at(tokens))
+            .map_err(|error| vec![invalid(error.to_string()).pointer(at)])?;
+        let index = u16::try_from(merged.layers.len()).unwrap_or(u16::MAX);
+        merged.hops = merged.hops.max(target.hops + 1);
+        merged.layers.extend(file.map(|_| layer.name.clone()));
+        let names = target.layers.iter();
+        merged
+            .layers
+            .extend(names.map(|inner| format!("{}/{inner}", layer.name)));
+        merged.notes.include(&layer.name, &target.notes);
+        let gaps = target.gaps().iter();
+        (merged.notes.gaps).extend(gaps.map(|gap| gap.nested_at(tokens, index)));
+        let inner = target.patches.iter().cloned();
+        (merged.patches).extend(inner.map(|patch| patch.nested_at(tokens, index)));
+        let patch = target.tree.with_layer_offset(index);
+        Ok(Some(patch.nested_at(tokens, index)))
     }
 
     /// Returns the value of the config that a layer refers to, or `None` if it is optional and
@@ -334,7 +335,13 @@ impl Merger<'_> {
         let reference = graph::config_reference(consumer, target);
         self.reject_cycle(&reference)?;
         match self.sources.config(&reference).cloned() {
-            Some(found) => self.target(consumer, &reference, &found).map(Some),
+            Some(found) => {
+                let merged = self.target(consumer, &reference, &found)?;
+                if !self.sources.has_old_rules {
+                    check_secrets_stay(&merged, &reference, consumer)?;
+                }
+                Ok(Some(merged))
+            }
             None if target.optional => Ok(None),
             None => Err(vec![missing(&reference)]),
         }
@@ -362,7 +369,8 @@ impl Merger<'_> {
             .cloned()
             .unwrap_or_else(|| Err(reference.unpublished()));
         let file = file.map_err(|problem| vec![problem])?;
-        let tree = (file.tree(reference, is_placed)).map_err(|problem| vec![problem])?;
+        let tree = file.tree(reference, is_placed, !self.sources.has_old_rules);
+        let tree = tree.map_err(|problem| vec![problem])?;
         Ok(Some(Rc::new(Merged {
             patches: Vec::from_iter(self.keeps_patches.then(|| tree.clone())),
             tree,
@@ -457,6 +465,60 @@ impl Merger<'_> {
             None => Err(vec![missing(reference)]),
         }
     }
+}
+
+/// Checks the fields of a layer, and returns the tokens of its `at`.
+fn checked_place(layer: &Layer) -> Result<Vec<String>, Vec<Problem>> {
+    let sources = [
+        layer.inline.is_some(),
+        layer.config_map_ref.is_some(),
+        layer.secret_ref.is_some(),
+        layer.config_ref.is_some(),
+    ];
+    if sources.into_iter().filter(|given| *given).count() != 1 {
+        return Err(vec![invalid(
+            "a layer needs exactly one of inline, configMapRef, secretRef, configRef",
+        )]);
+    }
+    let object = layer.config_map_ref.as_ref().or(layer.secret_ref.as_ref());
+    let describes_a_key = layer.format.is_some()
+        || layer.document.is_some()
+        || !layer.profiles.is_empty()
+        || layer.variables.is_some();
+    if describes_a_key && object.is_none_or(|object| object.key.is_none()) {
+        return Err(vec![invalid(
+            "format, document, profiles and variables describe one key; name it in configMapRef or secretRef",
+        )]);
+    }
+    let at = layer.at.as_deref().unwrap_or_default();
+    let tokens = pointer::tokens(at).ok_or_else(|| {
+        let reason = format!("at: {at:?} is not a JSON pointer; write it as /a/b");
+        vec![invalid(reason).within(Location::Field("at"))]
+    })?;
+    if tokens.len() > MAX_DEPTH {
+        return Err(vec![
+            invalid(LimitError::Depth.to_string()).within(Location::Field("at")),
+        ]);
+    }
+    Ok(tokens)
+}
+
+/// Refuses to bring a value from a Secret into another namespace without a file. Its owner has
+/// shared the files, and may not know that the layers have more.
+fn check_secrets_stay(
+    merged: &Merged,
+    owner: &SourceRef,
+    consumer: &DistributedConfig,
+) -> Result<(), Vec<Problem>> {
+    let has_secret = merged.tree.secret() || merged.gaps().iter().any(|gap| gap.is_secret);
+    if !has_secret || consumer.namespace().unwrap_or_default() == owner.namespace {
+        return Ok(());
+    }
+    let reason = format!(
+        "the layers of {owner} have a value from a Secret, which only a published file brings into \
+         another namespace; set `file` in the configRef to one of that config's files"
+    );
+    Err(vec![Problem::new(ProblemKind::ReferenceDenied, reason)])
 }
 
 fn require_consent(

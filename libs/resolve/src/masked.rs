@@ -9,7 +9,7 @@ use quorate_crds::{DistributedConfig, File};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Bundle, Provenance, Sources, Tree, Value, files::Renderer, pointer,
+    Bundle, Provenance, Sources, Tree, Value, compat::MergeRules, files::Renderer, pointer,
     public_values::StoredValues, shared::syntax_on_offer, template::Templates,
 };
 
@@ -104,8 +104,13 @@ impl MaskedFiles {
         Self { masked, rendered }
     }
 
-    /// Encodes the files and the values as further fields of the provenance.
-    pub(crate) fn to_json_with(&self, provenance: &Provenance, values: &StoredValues) -> Vec<u8> {
+    /// Encodes the files, the values and the rules as further fields of the provenance.
+    pub(crate) fn to_json_with(
+        &self,
+        provenance: &Provenance,
+        values: &StoredValues,
+        rules: &MergeRules,
+    ) -> Vec<u8> {
         #[derive(Serialize)]
         struct Stored<'a> {
             #[serde(flatten)]
@@ -114,12 +119,15 @@ impl MaskedFiles {
             files: &'a MaskedFiles,
             #[serde(flatten)]
             values: &'a StoredValues,
+            #[serde(flatten)]
+            rules: &'a MergeRules,
         }
         // Strings and integers always serialize.
         serde_json::to_vec(&Stored {
             provenance,
             files: self,
             values,
+            rules,
         })
         .unwrap_or_default()
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Problem, ProblemKind, SourceRef, document::empty_keys::EmptyKey, limits::MAX_WARNINGS,
+    Problem, ProblemKind, SourceRef, document::profiles::Profiles, limits::MAX_WARNINGS,
     unknown::Gap,
 };
 
@@ -14,12 +14,9 @@ use crate::{
 pub struct Notes {
     /// What is valid, but probably not meant.
     pub warnings: Vec<Problem>,
-    /// The first of the warnings about a file that became one string, while layers are merged.
+    /// What the documents of a config say about profiles, while its layers are merged.
     #[serde(skip)]
-    pub(crate) whole_file: Option<Box<Problem>>,
-    /// The keys without a value in a config's own layers, while these are merged.
-    #[serde(skip)]
-    pub(crate) empty_keys: Vec<EmptyKey>,
+    pub(crate) profiles: Profiles,
     /// The optional layers whose source is missing.
     pub absent: Vec<String>,
     /// The layers whose document has nothing but white space.
@@ -51,12 +48,6 @@ impl Notes {
     pub(crate) fn include(&mut self, layer: &str, inner: &Self) {
         for warning in &inner.warnings {
             self.warn(warning.clone().layer(layer));
-        }
-        if self.whole_file.is_none() {
-            self.whole_file = inner
-                .whole_file
-                .clone()
-                .map(|warning| Box::new(warning.layer(layer)));
         }
         let below = |name| format!("{layer}/{name}");
         self.absent.extend(inner.absent.iter().map(below));

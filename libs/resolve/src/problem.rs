@@ -98,7 +98,9 @@ pub type Observer<'o> = &'o dyn Fn(Location);
 type FieldName = &'static str;
 
 fn field_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<FieldName, D::Error> {
-    const FIELDS: [&str; 8] = [
+    const FIELDS: [&str; 10] = [
+        "configMapRef",
+        "secretRef",
         "validation",
         "at",
         "files",

@@ -7,7 +7,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     Bundle, Origin, Problem, ProblemKind, Resolution, SourceKind, SourceRef, Sources, Syntax, Tree,
-    Value, files::syntax_of, graph, masked::MaskedFiles, parse, problem::invalid, unknown::Gap,
+    Value,
+    files::syntax_of,
+    graph,
+    masked::MaskedFiles,
+    parse::{self, Document},
+    problem::invalid,
+    unknown::Gap,
 };
 
 /// The most files on offer that a problem names.
@@ -191,19 +197,26 @@ impl fmt::Debug for SharedFile {
 impl SharedFile {
     /// Its value as a layer. A file does not say which of its keys and values are from a Secret, so
     /// all of them count as that if one is.
-    pub(crate) fn tree(&self, reference: &SharedRef, is_placed: bool) -> Result<Tree, Problem> {
+    pub(crate) fn tree(
+        &self,
+        reference: &SharedRef,
+        is_placed: bool,
+        keeps_spelling: bool,
+    ) -> Result<Tree, Problem> {
         let SharedRef { config, file, .. } = reference;
         let syntax = if self.is_json {
             Syntax::Json
         } else {
             Syntax::Yaml
         };
-        let value = parse(self.text.as_bytes(), syntax).map_err(|_| {
-            invalid(format!(
-                "the published file {file:?} of {config} is not {}; correct that config",
-                syntax.name()
-            ))
-        })?;
+        let (mut documents, _) =
+            parse::documents(self.text.as_bytes(), syntax, true).map_err(|_| {
+                invalid(format!(
+                    "the published file {file:?} of {config} is not {}; correct that config",
+                    syntax.name()
+                ))
+            })?;
+        let Document { value, spelling } = documents.pop().unwrap_or_else(|| Value::Null.into());
         if !is_placed && !matches!(value, Value::Object(_)) {
             return Err(invalid(format!(
                 "the file {file:?} of {config} is not an object; place it below one with `at`, such \
@@ -217,6 +230,9 @@ impl SharedFile {
             keeps_nulls: true,
         };
         let mut tree = Tree::patch(value, origin);
+        if keeps_spelling {
+            tree.spell(spelling, origin);
+        }
         if self.is_secret {
             tree.mark_secret_keys();
         }

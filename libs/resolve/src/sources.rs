@@ -122,9 +122,20 @@ pub struct Sources {
     pub agreed: Option<Arc<Bundle>>,
     /// The sources that resolving goes on without.
     pub unknown: Unknown,
+    /// Whether the layers are merged by the [old rules](crate::compat).
+    pub has_old_rules: bool,
 }
 
 impl Sources {
+    /// The mode of a file whose config names none.
+    pub(crate) const fn default_mode(&self, is_secret: bool) -> u32 {
+        if is_secret && self.has_old_rules {
+            0o440
+        } else {
+            crate::files::DEFAULT_MODE
+        }
+    }
+
     pub(crate) fn knows(&self, reference: &SourceRef) -> bool {
         self.configs.contains_key(reference) || self.keys.contains_key(reference)
     }

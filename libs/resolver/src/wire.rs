@@ -9,9 +9,9 @@ use std::{
 
 use quorate_crds::{DistributedConfig, head::BundleFile};
 use quorate_resolve::{
-    Bundle, Keys, Location, Notes, Problem, Problems, SourceRef, Sources,
+    Bundle, Keys, LAST_APPLIED, Location, Notes, Problem, Problems, SourceRef, Sources,
     files_from::{Labelled, Labels, selections},
-    references,
+    manifest_with_nulls, references,
     shared::{self, SharedFile, SharedRef},
     unknown::Unknown,
 };
@@ -29,6 +29,7 @@ enum Source {
     Labelled(SourceRef, Labels, Result<Vec<String>, String>),
     Shared(SharedRef, Result<SharedFile, Problem>),
     Unknown(Unknown),
+    OldRules,
     /// The published files, for the ConfigMaps that are held back.
     Kept,
     /// The files of another cluster.
@@ -98,6 +99,9 @@ impl Job {
         if sources.unknown != Unknown::default() {
             write(&mut job, &Source::Unknown(sources.unknown.clone()))?;
         }
+        if sources.has_old_rules {
+            write(&mut job, &Source::OldRules)?;
+        }
         if let Some(bundle) = &sources.published {
             write(&mut job, &Source::Kept)?;
             write_bundle(&mut job, bundle)?;
@@ -148,6 +152,7 @@ impl Job {
                     sources.shared.insert(reference, file.map(Arc::new));
                 }
                 Source::Unknown(unknown) => sources.unknown = unknown,
+                Source::OldRules => sources.has_old_rules = true,
                 Source::Kept => sources.published = Some(Arc::new(read_bundle(from)?)),
                 Source::Agreed => sources.agreed = Some(Arc::new(read_bundle(from)?)),
                 Source::Published => return Ok((root, sources, Some(read_bundle(from)?))),
@@ -175,16 +180,15 @@ fn write_config(to: &mut impl Write, config: &DistributedConfig) -> io::Result<(
     // These cannot affect the files, so changing them is no reason for another try.
     (spec.selector, spec.access, spec.rollout, spec.pin) = (None, None, None, None);
     (spec.suspend, spec.revision_history_limit) = (false, 0);
-    write(
-        to,
-        &(&config.metadata.namespace, &config.metadata.name, spec),
-    )
+    let (namespace, name) = (&config.metadata.namespace, &config.metadata.name);
+    write(to, &(namespace, name, spec, manifest_with_nulls(config)))
 }
 
 fn read_config(from: &mut impl Read) -> io::Result<DistributedConfig> {
-    let (namespace, name, spec) = read(from)?;
+    let (namespace, name, spec, manifest): (_, _, _, Option<String>) = read(from)?;
     let mut config = DistributedConfig::new("", spec);
     (config.metadata.namespace, config.metadata.name) = (namespace, name);
+    config.metadata.annotations = manifest.map(|text| [(LAST_APPLIED.to_owned(), text)].into());
     Ok(config)
 }
 

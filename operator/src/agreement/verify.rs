@@ -16,7 +16,7 @@ use quorate_resolve::check_paths;
 /// hash alone proves little: the member that proposed the files chose it.
 pub fn content(secret: &Secret, hash: &str) -> Option<Bundle> {
     let manifest = &secret.data.as_ref()?.get(names::MANIFEST_KEY)?.0;
-    let Manifest { files } = serde_json::from_slice(manifest).ok()?;
+    let Manifest { files, .. } = serde_json::from_slice(manifest).ok()?;
     // Files that share a key would multiply its bytes.
     let mut keys = BTreeSet::new();
     let is_valid = files

@@ -8,16 +8,13 @@ use kube::{
     api::{Patch, PatchParams, PostParams},
 };
 use quorate_client::ApiError;
-use quorate_crds::{
-    HealthState,
-    head::{Bundle, Head},
-    names,
-};
+use quorate_crds::{HealthState, head::Head, names};
 use quorate_judge::{
     Key,
     decide::provenance_hash,
     observed::{HeadSnapshot, ObservedHead, PublishedHead, Version},
 };
+use quorate_resolve::compat::MergeRules;
 
 use super::{Applier, ApplyError};
 use crate::{api::call, revisions};
@@ -47,7 +44,7 @@ impl Applier<'_> {
                 snapshot.observed = ObservedHead::Owned(PublishedHead {
                     version,
                     head,
-                    provenance: published.provenance,
+                    ..published.clone()
                 });
                 self.store.end_write(&key, Some(snapshot.clone()));
                 Ok(snapshot)
@@ -144,10 +141,11 @@ impl Applier<'_> {
                     resource_version: written.resource_version().unwrap_or_default(),
                 },
                 head: Head {
-                    bundle: Bundle::default(),
+                    bundle: head.bundle.emptied(),
                     ..head.clone()
                 },
                 provenance: provenance_hash(&head.bundle),
+                rules: MergeRules::of(&head.bundle),
             }),
             Err(error) if error.code() == Some(409) => {
                 let current = call(

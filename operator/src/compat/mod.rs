@@ -1,4 +1,5 @@
 //! What earlier releases stored in another form: rollouts and proofs.
 
+pub mod merge_rules;
 pub mod proofs;
 pub mod rollouts;

@@ -14,8 +14,13 @@ use quorate_resolve::{
     Bundle, Notes, Problem, ProblemKind, Problems, Sources, change, merged_configs, shared,
 };
 
-use super::{RunError, resolve::resolve};
-use crate::{Operator, apply::ApplyError, observe::ReadError, revisions, store::Verdict};
+use super::{
+    RunError,
+    resolve::{Resolved, resolve},
+};
+use crate::{
+    Operator, apply::ApplyError, compat::merge_rules, observe::ReadError, revisions, store::Verdict,
+};
 
 /// How long an optional source may be gone before files are made without it.
 const GRACE: Duration = Duration::from_secs(10);
@@ -34,7 +39,7 @@ impl Screening<'_> {
         self,
         snapshot: &HeadSnapshot,
     ) -> Result<Result<Desired, Problems>, RunError> {
-        self.screen(snapshot, None).await
+        self.screen(snapshot, None, false).await
     }
 
     /// The same for sources that have some of the `published` values in the place of their own.
@@ -42,35 +47,75 @@ impl Screening<'_> {
         self,
         snapshot: &HeadSnapshot,
         published: &Sources,
+        has_published_edit: bool,
     ) -> Result<Result<Desired, Problems>, RunError> {
-        self.screen(snapshot, Some(published)).await
+        self.screen(snapshot, Some(published), has_published_edit)
+            .await
+    }
+
+    async fn resolve(&mut self, snapshot: &HeadSnapshot) -> Result<Resolved, RunError> {
+        let resolved = resolve(self.operator, self.config, &self.sources, None).await?;
+        // These files lack those of the ConfigMaps that are held back.
+        if resolved.as_ref().is_ok_and(|(_, notes)| notes.holds_back)
+            && let Some(kept) = Box::pin(self.last_files(snapshot)).await?
+        {
+            self.sources.content.published = Some(Arc::new(kept));
+            return resolve(self.operator, self.config, &self.sources, None).await;
+        }
+        Ok(resolved)
+    }
+
+    /// Resolves by the current rules, or by the old ones where [`merge_rules`] says so.
+    async fn resolve_by_its_rules(
+        &mut self,
+        snapshot: &HeadSnapshot,
+        has_published_edit: bool,
+    ) -> Result<Resolved, RunError> {
+        let old_head = match &snapshot.observed {
+            ObservedHead::Owned(published) if published.rules.are_old() => published,
+            _ => return self.resolve(snapshot).await,
+        };
+        self.sources.content.has_old_rules = merge_rules::lacks_inputs(self.config, old_head);
+        let current = self.resolve(snapshot).await?;
+        let is_settled = current.as_ref().is_ok_and(|(content, _)| {
+            content.inputs == old_head.head.inputs || merge_rules::has_files(snapshot, content)
+        });
+        if is_settled || self.sources.content.has_old_rules {
+            return Ok(current);
+        }
+        self.sources.content.has_old_rules = true;
+        let old = self.resolve(snapshot).await?;
+        let goes_on = old.as_ref().is_ok_and(|(content, _)| match current {
+            Ok(_) => merge_rules::has_files(snapshot, content),
+            Err(_) if has_published_edit => true,
+            Err(_) => merge_rules::has_no_edit(self.config, (snapshot, old_head), content),
+        });
+        self.sources.content.has_old_rules = goes_on;
+        if !goes_on {
+            return Ok(current);
+        }
+        (self.findings.warnings).extend(current.err().iter().flat_map(merge_rules::warnings));
+        Ok(old)
     }
 
     async fn screen(
         mut self,
         snapshot: &HeadSnapshot,
         stored: Option<&Sources>,
+        has_published_edit: bool,
     ) -> Result<Result<Desired, Problems>, RunError> {
         let (store, config) = (&self.operator.store, self.config);
         let published = match &snapshot.observed {
             ObservedHead::Owned(published) => Some(published),
             _ => None,
         };
-        let mut resolved = resolve(self.operator, config, &self.sources, None).await?;
-        if resolved.as_ref().is_ok_and(|(_, notes)| notes.holds_back) {
-            // These files lack those of the ConfigMaps that are held back.
-            let kept = Box::pin(self.last_files(snapshot)).await?;
-            if let Some(kept) = kept {
-                self.sources.content.published = Some(Arc::new(kept));
-                resolved = resolve(self.operator, config, &self.sources, None).await?;
-            }
-        }
+        let resolved = Box::pin(self.resolve_by_its_rules(snapshot, has_published_edit)).await?;
         self.findings.awaits_other_config = self.awaits_publication();
         let (desired, notes) = match resolved {
-            Ok(resolved) => resolved,
+            Ok((desired, notes)) => (self.salted(desired, snapshot), notes),
             Err(problems) => return Ok(Err(problems)),
         };
-        self.findings.warnings = notes.warnings.iter().map(ToString::to_string).collect();
+        (self.findings.warnings).extend(notes.warnings.iter().map(ToString::to_string));
         self.findings.bypassed.clone_from(&notes.bypassed);
         let mut awaited = self.awaited_configs();
         if published.is_some() || !snapshot.log.is_empty() {
@@ -98,6 +143,19 @@ impl Screening<'_> {
         } else {
             Err(Problems(problems))
         })
+    }
+
+    /// Clusters that agree on content must compute the same hash, so theirs has no salt.
+    fn salted(&self, mut desired: Desired, snapshot: &HeadSnapshot) -> Desired {
+        if self.config.spec.agreement.is_none() {
+            let logged = snapshot.log.values().map(|entry| &entry.hash);
+            let salting = self.sources.salting(snapshot.head(), logged);
+            salting.apply(&mut desired.bundle);
+        }
+        if desired.bundle.salt.is_some() {
+            desired.hash = desired.bundle.hash();
+        }
+        desired
     }
 
     fn may_deny(&self, notes: &Notes) -> bool {

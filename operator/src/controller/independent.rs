@@ -29,8 +29,9 @@ use quorate_judge::{
     status::{Findings, Independence, ValueState},
 };
 use quorate_resolve::{
-    Problem, ProblemKind, Problems,
+    LAST_APPLIED, Problem, ProblemKind, Problems,
     inputs::{Input, Parts, StoredInputs},
+    manifest_with_nulls,
 };
 
 use super::{
@@ -50,6 +51,7 @@ use crate::{
 const RETRY: Duration = Duration::from_secs(1);
 
 /// What a run does in the place of what the sources ask for.
+#[expect(clippy::large_enum_variant, reason = "a run has one at most")]
 pub(super) enum Detour {
     /// It has this settled first.
     First(Preliminary),
@@ -331,7 +333,11 @@ impl Independent<'_> {
                 self.report().set(&choice, &ValueState::OnItsWay);
                 return Ok(None);
             }
-            let is_everything = comparison.with(&choice) == comparison.written.all();
+            // A null that `kubectl apply` has dropped is an edit that no part shows.
+            let has_hidden_edit =
+                self.written.is_err() && manifest_with_nulls(self.config).is_some();
+            let is_everything =
+                comparison.with(&choice) == comparison.written.all() && !has_hidden_edit;
             let lacks_sources = choice.contains(&comparison.written.edit) && !self.is_complete;
             if is_everything && !comparison.is_pinned || lacks_sources {
                 continue;
@@ -448,8 +454,10 @@ impl Independent<'_> {
             .ok_or(ApplyError::Conflict)?;
         let (mut config, mut sources) =
             (DistributedConfig::clone(self.config), self.sources.clone());
-        if !comparison.brings_edit(choice) {
+        let has_published_edit = !comparison.brings_edit(choice);
+        if has_published_edit {
             (config, sources.content) = (stored.config(self.config), stored.sources.clone());
+            config.annotations_mut().remove(LAST_APPLIED);
         }
         config.spec.pin = None;
         let mut values = Input::all(&config);
@@ -480,7 +488,8 @@ impl Independent<'_> {
             sources,
             findings: &mut findings,
         };
-        let content = Box::pin(screening.partial(snapshot, &stored.sources)).await?;
+        let content =
+            Box::pin(screening.partial(snapshot, &stored.sources, has_published_edit)).await?;
         let content = Box::pin(compression::screen(operator, &config, snapshot, content)).await?;
         let content =
             Box::pin(inspection.screen(snapshot, content.map(partial), &mut findings)).await?;

@@ -42,16 +42,6 @@ pub(super) struct Inspection<'a> {
 }
 
 impl Inspection<'_> {
-    /// Whether the config has files that no layer vouches for.
-    fn has_copies(&self) -> bool {
-        let spec = &self.config.spec;
-        let mut files = spec.files.iter();
-        spec.holds_accidents()
-            || spec.workload.is_some()
-            || !spec.files_from.is_empty()
-            || files.any(|of| of.config_map_key_ref.is_some() || of.secret_key_ref.is_some())
-    }
-
     /// The config, in which a protected workload's files are listed.
     fn with_files(&self, content: Option<&Content>) -> Cow<'_, DistributedConfig> {
         content.map_or(Cow::Borrowed(self.config), |content| {
@@ -75,7 +65,7 @@ impl Inspection<'_> {
         if has_sources && new.extent == Extent::Whole {
             store.keep_view(&Key::of(config), snapshot, (&new.hash, &self.view));
         }
-        if !self.has_copies() {
+        if !accidents::are_possible(&self.config.spec) {
             return Ok(desired);
         }
         let head = snapshot.head();
@@ -202,7 +192,7 @@ impl Inspection<'_> {
         };
         let content = run.findings.sources.as_ref();
         let described = async {
-            let survey = if self.has_copies() {
+            let survey = if accidents::are_possible(&self.config.spec) {
                 self.published(head).await?
             } else {
                 Arc::default()
@@ -374,7 +364,7 @@ fn pem_files(sources: &Sources, source: &SourceRef) -> Bundle {
         files: keys
             .map(|(key, bytes)| (key.clone(), file(bytes)))
             .collect(),
-        provenance: Vec::new(),
+        ..Bundle::default()
     }
 }
 

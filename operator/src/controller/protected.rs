@@ -69,6 +69,8 @@ impl Protected<'_> {
                 present = keep_copies(choices, &present, published.paths())
                     .map_or(present, |kept| content(&kept));
             }
+            let past = (&*workload, self.snapshot.head());
+            let present = self.sources.salted_for(&key.namespace, present, past);
             Box::pin(self.of_workload(&workload, &present, &mut peer)).await?
         } else {
             let reason = format!("spec.workload: {} does not exist", choices.reference());

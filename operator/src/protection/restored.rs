@@ -117,6 +117,7 @@ impl Running<'_> {
             ..self.workload.reference.clone().into()
         };
         let content = copies.of_workload(namespace, &choices, &uses);
+        let content = content.salted(self.present.salting.clone());
         if !content.problems.is_empty() {
             return Ok(None);
         }

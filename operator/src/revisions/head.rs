@@ -15,6 +15,7 @@ use quorate_judge::{
     decide::provenance_hash,
     observed::{ObservedHead, PublishedHead, Version},
 };
+use quorate_resolve::compat::MergeRules;
 
 use super::{
     is_of_a_config, is_owned,
@@ -85,13 +86,15 @@ pub fn classify(
     };
     match Head::from_secret(secret) {
         Ok(mut head) => {
-            let bundle = std::mem::take(&mut head.bundle);
+            let emptied = head.bundle.emptied();
+            let bundle = std::mem::replace(&mut head.bundle, emptied);
             let provenance = provenance_hash(&bundle);
             (
                 ObservedHead::Owned(PublishedHead {
                     version,
                     head,
                     provenance,
+                    rules: MergeRules::of(&bundle),
                 }),
                 Some(bundle),
             )

@@ -58,6 +58,7 @@ use quorate_judge::{
     Key,
     observed::{Delivery, ReplicaReport, Withheld, config_ref, jobs, key_of},
 };
+use quorate_resolve::manifest_with_nulls;
 use quorate_resolve::{SourceKind, SourceRef};
 use tokio::time::Instant;
 
@@ -509,12 +510,14 @@ pub(crate) fn has_same_spec(a: &DistributedConfig, b: &DistributedConfig) -> boo
         && a.metadata.deletion_timestamp == b.metadata.deletion_timestamp
 }
 
-/// Whether two versions of a config have the same spec and the same rollout commands.
+/// Whether two versions of a config have the same spec, the same rollout commands, and the same
+/// nulls that `kubectl apply` may have dropped.
 pub(crate) fn has_same_intent(a: &DistributedConfig, b: &DistributedConfig) -> bool {
     let control =
         |config: &DistributedConfig| RolloutControl::from_annotations(config.annotations());
     has_same_spec(a, b)
         && control(a) == control(b)
+        && manifest_with_nulls(a) == manifest_with_nulls(b)
         && [
             names::ABORT,
             names::ALLOW,

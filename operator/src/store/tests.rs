@@ -26,6 +26,7 @@ fn snapshot(resource_version: &str) -> HeadSnapshot {
     };
     let head = Head::next(None, 1, Bundle::default(), Timestamp::UNIX_EPOCH);
     let observed = ObservedHead::Owned(PublishedHead {
+        rules: quorate_resolve::compat::MergeRules::default(),
         version,
         head,
         provenance: [0; 32],

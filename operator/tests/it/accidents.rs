@@ -52,7 +52,7 @@ fn waiting(shop: &Shop) -> Value {
 
 #[tokio::test(start_paused = true)]
 async fn an_accident_waits_until_it_is_allowed() {
-    let shop = shop_with(json!({"validation": {"accidents": "Hold"}})).await;
+    let shop = shop_with(json!({})).await;
     drop(shop.operator().await);
     site(&shop, "{\"a").await;
     let _operator = shop.operator().await;
@@ -88,7 +88,7 @@ async fn an_accident_waits_until_it_is_allowed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_warning_stays_with_its_revision() {
-    let shop = shop_with(json!({})).await;
+    let shop = shop_with(json!({"validation": {"accidents": "Warn"}})).await;
     let operator = shop.operator().await;
     site(&shop, "{\"a").await;
     drop(operator);
@@ -96,10 +96,7 @@ async fn a_warning_stays_with_its_revision() {
     let writes = shop.api.calls("update web");
     pass(700).await;
     let warning = shop.status("web")["warnings"][0].to_string();
-    assert!(
-        warning.contains("cut off at line 1 now; `validation.accidents: Hold`"),
-        "{warning}"
-    );
+    assert!(warning.contains("cut off at line 1 now"), "{warning}");
     assert_eq!(
         (shop.head().revision, shop.api.calls("update web")),
         (2, writes)
@@ -111,7 +108,7 @@ async fn a_warning_stays_with_its_revision() {
 #[tokio::test(start_paused = true)]
 async fn a_renewal_behind_a_typo_is_named() {
     let layers = json!([
-        {"name": "site", "at": "/site", "configMapRef": {"name": "site"}},
+        {"name": "site", "at": "/site", "keys": "Literal", "configMapRef": {"name": "site"}},
         {"name": "tls", "at": "/tls", "secretRef": {"name": "tls"}},
     ]);
     for mut fields in [

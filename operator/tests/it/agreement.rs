@@ -252,6 +252,7 @@ fn archive_file(member: &Member, path: &str, mode: u32, edit: fn(&mut Value)) ->
         bytes: b"x".into(),
     };
     let bundle = Bundle {
+        salt: None,
         files: [(path.to_owned(), file)].into(),
         ..Bundle::default()
     };

@@ -82,6 +82,7 @@ mod tests {
             bytes: b"x".to_vec(),
         };
         let bundle = Bundle {
+            salt: None,
             files: [("f".to_owned(), file)].into(),
             provenance: Vec::new(),
         };

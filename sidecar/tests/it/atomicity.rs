@@ -42,6 +42,7 @@ fn head(revision: i64) -> Head {
         None,
         revision,
         Bundle {
+            salt: None,
             files,
             provenance: Vec::new(),
         },

@@ -137,6 +137,7 @@ fn head(revision: i64, files: &Files) -> Head {
         None,
         revision,
         Bundle {
+            salt: None,
             files,
             provenance: Vec::new(),
         },

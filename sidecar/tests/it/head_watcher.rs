@@ -60,6 +60,7 @@ fn secret(revision: i64) -> Secret {
         bytes: revision.to_string().into_bytes(),
     };
     let bundle = Bundle {
+        salt: None,
         files: [("f".to_owned(), file)].into(),
         provenance: b"{}".to_vec(),
     };

@@ -97,6 +97,7 @@ fn head(revision: i64, text: &str) -> (ContentRef, Arc<Head>) {
         None,
         revision,
         Bundle {
+            salt: None,
             files,
             provenance: Vec::new(),
         },

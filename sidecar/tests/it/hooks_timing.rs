@@ -45,6 +45,7 @@ fn set_at(second: i64, config: &str, changes: &[(i64, &str)]) -> FileSet {
         }
     }
     let bundle = Bundle {
+        salt: None,
         files,
         provenance: Vec::new(),
     };

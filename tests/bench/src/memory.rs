@@ -81,6 +81,7 @@ pub async fn sidecar(env: &BenchEnv) -> Result<Vec<Value>> {
             bytes: text.into(),
         };
         let bundle = Bundle {
+            salt: None,
             files: [("value.json".to_owned(), file)].into(),
             provenance: Vec::new(),
         };

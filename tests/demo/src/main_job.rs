@@ -83,7 +83,7 @@ impl MainJob {
                 text.trim_end().replace('\n', "\n                    ")
             );
         }
-        println!("   db.env           (mode 0440, because it has a value from a Secret)");
+        println!("   db.env           (with a value from a Secret)");
         Ok(())
     }
 

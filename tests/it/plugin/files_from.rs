@@ -55,7 +55,7 @@ async fn selected_and_secret_keys_are_previewed() {
     plugin(&env, "lint -f config.yaml --allow-missing").ok();
     let rendered = plugin(&env, "render -f config.yaml -f sources.yaml").ok();
     assert!(
-        rendered.contains("_a_b.json 0444\n1") && rendered.contains("token 0440\n«redacted»"),
+        rendered.contains("_a_b.json 0444\n1") && rendered.contains("token 0444\n«redacted»"),
         "{rendered}"
     );
 

@@ -94,9 +94,9 @@ async fn a_preview_follows_a_source_to_all_its_readers() {
     let shared = "layers: [{name: a, secretRef: {name: db}}], sharedWith: ['*']";
     let for_pods = env.try_apply(&env.config("base", &format!("{{{shared}, selector: {{}}}}")));
     assert!(for_pods.unwrap_err().contains("needs spec.files"));
-    env.apply(&env.config("base", &format!("{{{shared}}}")));
+    env.apply(&env.config("base", &format!("{{{shared}, files: [{{path: a.yaml}}]}}")));
     env.reason("base", "Published").await;
-    let reader = json!({"layers": [{"name": "a", "configRef": {"name": "base", "namespace": env.namespace}}], "files": [{"path": "db.env"}]});
+    let reader = json!({"layers": [{"name": "a", "configRef": {"name": "base", "namespace": env.namespace, "file": "a.yaml"}}], "files": [{"path": "db.env"}]});
     other.apply(&other.config("reader", &reader.to_string()));
     other.reason("reader", "Published").await;
     publish(&env, "unrelated", 1, "").await;

@@ -166,7 +166,10 @@ async fn adopt_warns_of_others_who_get_secret_files() {
     let apply = format!("{adopt} --apply --hide-token");
     plugin(&env, adopt).says(0, "warning: web has secret files");
     let dry_run = format!("{apply} --dry-run=server");
-    plugin(&env, &dry_run).says(0, "every pod that names no account. Give the workload");
+    plugin(&env, &apply).says(3, "every pod that names no account could read them");
+    assert_eq!(accounts(&env), Value::Null);
+    let allowed = format!("{dry_run} --allow-shared-account");
+    plugin(&env, &allowed).says(0, "every pod that names no account");
 
     kubectl(&env, "create serviceaccount web").ok();
     kubectl(&env, "set serviceaccount deployment/web web").ok();

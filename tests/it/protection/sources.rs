@@ -263,3 +263,26 @@ async fn annotations_fill_the_config_and_leave_other_fields() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn equal_passwords_leave_no_equal_trace_for_the_role_view() {
+    let fixture = fixture().await;
+    let mut traces = Vec::new();
+    for _ in 0..2 {
+        let env = with_sources(&fixture.cluster);
+        running(&env).await;
+        let has_hash = |config: &Value| config["status"]["hash"].is_string();
+        let config = env.until("deployment-web", "a hash", has_hash).await;
+        let secret = serde_json::from_value(env.get("secret", "deployment-web.quorate")).unwrap();
+        let mut guessed = quorate_crds::head::Head::from_secret(&secret)
+            .unwrap()
+            .bundle;
+        let kinds = "deployments,replicasets,pods,configmaps,dcfg,events";
+        let visible = env.kubectl(&["get", kinds, "-o", "json"]).unwrap();
+        assert!(visible.contains(&guessed.hash()[7..15]));
+        guessed.salt = None;
+        assert!(!visible.contains(&guessed.hash()[7..15]), "{visible}");
+        traces.push(config["status"]["hash"].clone());
+    }
+    assert_ne!(traces[0], traces[1]);
+}

@@ -354,13 +354,14 @@ impl SimDisk {
         if is_switching(&pod) {
             return;
         }
-        let files = Files {
-            set: read_set(&pod),
-            pod,
-            config: "web".to_owned(),
-            pin: self.pin,
-        };
-        self.link.tell(|world| {
+        let (read, pin) = (read_set(&pod), self.pin);
+        self.link.tell(move |world| {
+            let files = Files {
+                set: read.map(|(set, bundle)| (set.revision, hash_of(world, &set, bundle))),
+                pod,
+                config: "web".to_owned(),
+                pin,
+            };
             if world.trace.files_of(&files.pod) != files.set.as_ref() {
                 world.trace.count("switches of files");
                 world.trace.record(Event::Files(files));
@@ -386,14 +387,22 @@ fn is_switching(pod: &str) -> bool {
     manifest(pod).is_some_and(|set| digest.is_none_or(|digest| !set.hash.contains(&digest)))
 }
 
-/// Returns the revision, and the hash of the bytes that are really there.
-fn read_set(pod: &str) -> Option<(i64, String)> {
+/// Returns the hash of these files, with the salt of the content that the set claims to be.
+fn hash_of(world: &World, set: &FileSet, mut bundle: Bundle) -> String {
+    let mut contents = (world.trace.writes.iter().rev()).filter_map(|write| write.content.as_ref());
+    let claimed = contents.find(|content| content.hash == set.hash);
+    bundle.salt = claimed.and_then(|content| content.bundle.salt.clone());
+    bundle.hash()
+}
+
+/// Returns the set, and the bytes that are really there.
+fn read_set(pod: &str) -> Option<(FileSet, Bundle)> {
     let (folder, set) = (PathBuf::from(pod).join("web/..data"), manifest(pod)?);
     let mut bundle = Bundle::default();
-    for file in set.files {
+    for file in &set.files {
         let bytes = fs::read(folder.join(&file.path)).ok()?;
         bundle.files.insert(
-            file.path,
+            file.path.clone(),
             BundleFile {
                 mode: file.mode,
                 secret: file.secret,
@@ -401,7 +410,7 @@ fn read_set(pod: &str) -> Option<(i64, String)> {
             },
         );
     }
-    Some((set.revision, bundle.hash()))
+    Some((set, bundle))
 }
 
 impl Disk for SimDisk {

@@ -195,7 +195,7 @@ spec:
                     mode:
                       description: |-
                         Permission bits, 0 to 0777 (octal in YAML as kubectl reads it, 0 to 511 in JSON). By default
-                        0444, or 0440 for a file that contains a value from a Secret.
+                        0444.
                       format: int32
                       maximum: 511.0
                       minimum: 0.0
@@ -346,9 +346,7 @@ spec:
                         They then reach the pods while other changes are invalid, held, rolled back or behind a pin.
                       type: boolean
                     mode:
-                      description: |-
-                        Permission bits of the files, 0 to 0777 (0 to 511 in JSON). By default 0444, or 0440 for a
-                        Secret.
+                      description: Permission bits of the files, 0 to 0777 (0 to 511 in JSON). By default 0444.
                       format: int32
                       maximum: 511.0
                       minimum: 0.0
@@ -448,7 +446,8 @@ spec:
                     at:
                       description: |-
                         Where this layer is placed in the merged value: a JSON pointer (RFC 6901) such as /db. By
-                        default, or with "/", the layer is merged into the root.
+                        default, or with "/", the layer is merged into the root. A number names an item of an
+                        earlier list.
                       maxLength: 1024
                       pattern: ^(/([^~/]|~0|~1)*)*$
                       type: string
@@ -481,7 +480,8 @@ spec:
                           description: |-
                             The path of a YAML or JSON file that the other config renders from its values. It is read as
                             published, so that config's rules, rollbacks and pin apply. Without a file, its layers are
-                            merged anew, even while it holds them back.
+                            merged anew, even while it holds them back, and in another namespace they must have no value
+                            from a Secret.
                           maxLength: 1024
                           minLength: 1
                           type: string
@@ -518,8 +518,9 @@ spec:
                     format:
                       description: |-
                         The format of a key. By default, its extension determines it: .yaml, .yml, .json, .jsonc, .toml,
-                        .properties, .env, .ini, .cnf. Other keys are YAML, unless they hold a single value that YAML
-                        would change. Yaml11 reads yes, no, on and off as booleans. Text is one string, unchanged.
+                        .properties, .env, .ini, .cnf. Other keys are YAML, but one of a Secret that is placed by `at`
+                        is text, unless it is a mapping or list of several lines. With Yaml or Yaml11, scalars lose
+                        their spelling. Yaml11 reads yes, no, on and off as booleans. Text is one string, unchanged.
                       enum:
                       - Yaml
                       - Yaml11
@@ -538,14 +539,16 @@ spec:
                         together.
                       type: boolean
                     inline:
-                      description: Values written in the config itself. A null deletes a value of earlier layers.
+                      description: |-
+                        Values written in the config itself. kubectl apply drops a null here, so delete a value of
+                        earlier layers by a null in the document of a ConfigMap.
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
                     keys:
                       description: |-
                         How keys with dots are read. Nested: a.b is the key b in the object a, and `a[0]` the first item
                         of the list a. Literal: keys stay as they are written. By default, Nested for .properties
-                        documents and Literal for all others.
+                        documents. In all others, a key with dots overrides the path that an earlier layer has.
                       enum:
                       - Nested
                       - Literal
@@ -569,7 +572,7 @@ spec:
                       x-kubernetes-list-type: atomic
                     secretRef:
                       description: |-
-                        A Secret of this namespace. Its values appear only in files, which get mode 0440, and never
+                        A Secret of this namespace. Its values appear only in files, and never
                         in logs, events, status or errors.
                       properties:
                         key:
@@ -594,7 +597,8 @@ spec:
                     types:
                       description: |-
                         Auto: a string becomes a number or a boolean if it overrides one, or if the schema asks for one.
-                        Keep: strings stay. By default they stay, with a warning if they override a number or a boolean.
+                        Keep: strings stay. By default, the strings of a source without types are converted, and other
+                        text over a boolean is refused.
                       enum:
                       - Auto
                       - Keep
@@ -1278,8 +1282,8 @@ spec:
               sharedWith:
                 description: |-
                   Namespaces whose DistributedConfigs may use this one as a layer (configRef); "*" is every
-                  namespace. The config's own namespace needs no permission. Values from Secrets are shared
-                  too.
+                  namespace. The config's own namespace needs no permission. Values from Secrets in its
+                  files are shared too.
                 items:
                   maxLength: 63
                   minLength: 1
@@ -1299,8 +1303,7 @@ spec:
                   accidents:
                     description: |-
                       What becomes of a change that breaks a file or a certificate. Hold: it waits for
-                      `kubectl quorate allow`. Warn: it is published with a warning. By default Hold with
-                      spec.workload, and otherwise Warn.
+                      `kubectl quorate allow`. Warn: it is published with a warning. By default Hold.
                     enum:
                     - Hold
                     - Warn
@@ -1320,8 +1323,9 @@ spec:
                         format:
                           description: |-
                             The format of a key. By default, its extension determines it: .yaml, .yml, .json, .jsonc, .toml,
-                            .properties, .env, .ini, .cnf. Other keys are YAML, unless they hold a single value that YAML
-                            would change. Yaml11 reads yes, no, on and off as booleans. Text is one string, unchanged.
+                            .properties, .env, .ini, .cnf. Other keys are YAML, but one of a Secret that is placed by `at`
+                            is text, unless it is a mapping or list of several lines. With Yaml or Yaml11, scalars lose
+                            their spelling. Yaml11 reads yes, no, on and off as booleans. Text is one string, unchanged.
                           enum:
                           - Yaml
                           - Yaml11

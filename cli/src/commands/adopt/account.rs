@@ -9,14 +9,14 @@ use kube::{
 };
 use quorate_client::{ApiError, read_patiently};
 use quorate_crds::DistributedConfig;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::workloads;
 use crate::{
     cluster::{Cluster, request_timeout},
     exit::Result,
     format::some_of,
-    manifest::pods::account,
+    manifest::pods::{account, makes},
     options::{Workload, WorkloadKind},
     patch::PatchPlan,
     printer::note,
@@ -95,43 +95,5 @@ async fn list(
             cause,
         }),
         Ok(listed) => Ok(listed.items),
-    }
-}
-
-/// Whether a pod with this owner comes from the workload. A `ReplicaSet` or Job between them has
-/// the workload's name and a suffix.
-fn makes(workload: &Workload, owner: &Value) -> bool {
-    let name = owner["name"].as_str().unwrap_or_default();
-    let stem = name.rsplit_once('-').map_or("", |(stem, _)| stem);
-    let (kind, name) = match owner["kind"].as_str().unwrap_or_default() {
-        "ReplicaSet" => ("Deployment", stem),
-        "Job" => ("CronJob", stem),
-        kind => (kind, name),
-    };
-    workload.kind.name == kind && workload.name == name
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pod_belongs_to_the_workload_of_its_owner() {
-        for (workload, kind, name, expected) in [
-            ("deploy/web", "ReplicaSet", "web-5d9c", true),
-            ("deploy/web", "ReplicaSet", "web-worker-5d9c", false),
-            ("deploy/web", "Job", "web-migrate", false),
-            ("cj/web", "Job", "web-29000000", true),
-            ("sts/web", "StatefulSet", "web", true),
-            ("ds/web", "StatefulSet", "web", false),
-        ] {
-            let owner = json!({"kind": kind, "name": name});
-            assert_eq!(
-                makes(&workload.parse().unwrap(), &owner),
-                expected,
-                "{owner}"
-            );
-        }
-        assert!(!makes(&"deploy/web".parse().unwrap(), &Value::Null));
     }
 }

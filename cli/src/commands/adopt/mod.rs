@@ -10,7 +10,7 @@ mod template;
 
 use kube::{
     Api, ResourceExt,
-    api::{ApiResource, DynamicObject, GroupVersionKind, PostParams},
+    api::{DynamicObject, PostParams},
 };
 use quorate_crds::{DistributedConfig, head::Bundle, names};
 use quorate_injection::{LABEL, Parameters, denied_the_token};
@@ -136,7 +136,8 @@ async fn plan(cluster: &Cluster, options: &AdoptArgs) -> Result<Plan> {
         return Ok(plan);
     }
     drop_needless_label(cluster, &mut plan, what.kind).await;
-    access(cluster, &plan, options, has_secrets).await?;
+    let objection = access(cluster, &plan, options, has_secrets).await?;
+    plan.objections.extend(objection);
     if let Some(advice) = release_guard::advice(&json!(plan.workload)).filter(|_| !options.plain) {
         note(&advice);
     }
@@ -171,15 +172,21 @@ async fn drop_needless_label(cluster: &Cluster, plan: &mut Plan, kind: WorkloadK
 }
 
 /// Announces the access that the pods need, and warns if other pods could then read secret files.
+/// Returns an objection if these are all pods that name no account.
 async fn access(
     cluster: &Cluster,
     plan: &Plan,
     options: &AdoptArgs,
     has_secrets: bool,
-) -> Result<()> {
+) -> Result<Option<String>> {
     let (account, name) = (pods::account(&plan.before), &options.config);
     if account::with(&plan.config, account).is_none() {
-        return Ok(());
+        return Ok(None);
+    }
+    if has_secrets && account == "default" && !options.allow_shared_account {
+        return Ok(Some(format!(
+            "{name} has secret files, and every pod that names no account could read them as the service account default. Give the workload an account of its own, or use --plain, which grants nothing, or add --allow-shared-account"
+        )));
     }
     note(&format!(
         "--apply adds {account} to spec.access.serviceAccounts of {name}"
@@ -202,7 +209,7 @@ async fn access(
             "warning: {name} has secret files, which all users of the service account {account} could read: {others}{advice}"
         ));
     }
-    Ok(())
+    Ok(None)
 }
 
 /// Returns an objection if a container that has the pod's token today would lose it.
@@ -278,9 +285,11 @@ fn with_claims(mut template: Value, workload: &Value) -> Value {
 }
 
 fn workloads(cluster: &Cluster, kind: WorkloadKind) -> Api<DynamicObject> {
-    let (_, group) = kind.resource.split_once('.').unwrap_or_default();
-    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, "v1", kind.name));
-    Api::namespaced_with(cluster.client.clone(), &cluster.namespace, &resource)
+    Api::namespaced_with(
+        cluster.client.clone(),
+        &cluster.namespace,
+        &kind.api_resource(),
+    )
 }
 
 /// Reads the published files, which must include one for each key of the source.

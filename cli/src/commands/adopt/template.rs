@@ -170,7 +170,10 @@ mod tests {
                 name: "site".into(),
             },
             config: "web",
-            files: &Manifest { files: Vec::new() },
+            files: &Manifest {
+                salt: None,
+                files: Vec::new(),
+            },
         };
         let mut template = json!({"metadata": {"annotations": annotations}, "spec": spec});
         let result = adoption.by_sidecar(&mut template, hide);

@@ -462,6 +462,7 @@ mod tests {
             bytes: value.into(),
         };
         let bundle = Bundle {
+            salt: None,
             files: [(path.to_owned(), file)].into(),
             provenance: Vec::new(),
         };

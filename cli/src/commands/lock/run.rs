@@ -216,7 +216,7 @@ impl LockRun<'_> {
                     Err(error) => error,
                 };
                 let may_wait = match options.wait {
-                    Some(wait) => began.elapsed() + TICK < wait.into(),
+                    Some(wait) => began.elapsed() + TICK < Duration::from(wait),
                     // As in `check_server`.
                     None => reported || matches!(error, LockOpenError::Open(_)),
                 };

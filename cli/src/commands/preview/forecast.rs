@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use jiff::Timestamp;
+use quorate_crds::head::Salting;
 use quorate_crds::{
     DistributedConfig, Rollout, Strategy,
     head::{Bundle, BundleFile, Head},
@@ -149,6 +150,9 @@ async fn fill(
             bundle = &head.bundle;
         }
     }
+    let mut salted = bundle.clone();
+    Salting::default().after(head.as_ref()).apply(&mut salted);
+    let bundle = &salted;
     compare(preview, config, head.as_ref(), bundle);
     if let (Effect::RolledOut, Some(head)) = (preview.effect, head) {
         let name = change::name(&head.hash, &bundle.hash());

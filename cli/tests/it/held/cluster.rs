@@ -87,20 +87,20 @@ async fn accidents_of_a_source_publish_nothing() {
     let cluster = shared::cluster().await;
     let env = TestEnv::new(&cluster);
     let _operator = operator(&env).await;
-    env.map("own", "v.yaml", "x: '2'");
+    env.map("own", "v.yaml", "X: 2");
     env.apply(&env.config("web", &format!("{{{LAYERS}}}")));
     assert_eq!(revision_at(&env, "Published").await, 1);
     for shown in [
         env.get("dcfg", "web")["status"]["warnings"].to_string(),
         env.kubectl(&["get", "events"]).unwrap(),
     ] {
-        assert!(shown.contains("/x: a string overrides a number"), "{shown}");
+        assert!(shown.contains("/X: it does not override /x"), "{shown}");
     }
     env.map("own", "v.yaml", "");
     assert_eq!(revision_at(&env, "TransitionDenied").await, 1);
     env.kubectl(&["delete", "configmap", "own"]).unwrap();
     assert_eq!(revision_at(&env, "SourceMissing").await, 1);
-    env.map("own", "v.yaml", "x: '2'");
+    env.map("own", "v.yaml", "X: 2");
     assert_eq!(revision_at(&env, "Published").await, 1);
     // The control: a source that stays away is left out.
     env.kubectl(&["delete", "configmap", "own"]).unwrap();

@@ -32,6 +32,7 @@ fn bundle(text: &str) -> Bundle {
         bytes: text.into(),
     };
     Bundle {
+        salt: None,
         files: [("f".to_owned(), file)].into(),
         provenance: b"{}".to_vec(),
     }
@@ -50,6 +51,7 @@ fn owned(head: Head) -> ObservedHead {
         resource_version: "1".into(),
     };
     ObservedHead::Owned(PublishedHead {
+        rules: quorate_resolve::compat::MergeRules::default(),
         version,
         head,
         provenance: [0; 32],

@@ -84,6 +84,27 @@ impl HeadSnapshot {
         }
     }
 
+    /// Whether the old merge rules have made the published files.
+    #[must_use]
+    pub const fn has_old_rules(&self) -> bool {
+        matches!(&self.observed, ObservedHead::Owned(published) if published.rules.are_old())
+    }
+
+    /// Whether the config's status is about its present spec, and about the versions that this run
+    /// has read of the sources that count.
+    pub fn is_described_by(
+        &self,
+        config: &quorate_crds::DistributedConfig,
+        counts: impl Fn(&str) -> bool,
+    ) -> bool {
+        let read: BTreeMap<_, _> = self.view.versions().collect();
+        config.status.as_ref().is_some_and(|status| {
+            let mut observed = status.observed_sources.iter();
+            status.observed_generation == config.metadata.generation
+                && observed.all(|(name, version)| !counts(name) || read.get(name) == Some(version))
+        })
+    }
+
     /// The published head, if the log lacks its entry.
     #[must_use]
     pub fn unarchived(&self) -> Option<&Head> {
@@ -208,6 +229,8 @@ pub struct PublishedHead {
     pub head: Head,
     /// SHA-256 of the provenance.
     pub provenance: [u8; 32],
+    /// The rules that have made the files.
+    pub rules: quorate_resolve::compat::MergeRules,
 }
 
 /// An entry of the revision log, without its files.

@@ -7,13 +7,16 @@ use std::{
 
 use jiff::Timestamp;
 use kube_core::ResourceExt;
+use quorate_crds::head::{Head, Salting};
 use quorate_crds::{Cause, DistributedConfig, ObjectVersion, ProtectedWorkload, head::Bundle};
+use quorate_resolve::workload::origin;
 use quorate_resolve::{
     Keys, SourceKind, SourceRef, Sources,
     shared::SharedRef,
     workload::{Content, Found, Source, Use, copies, is_name},
 };
 
+use super::ObservedWorkload;
 use super::{LastWrite, Members, Published, Tool, change_cause, config_ref};
 use crate::Key;
 
@@ -27,6 +30,8 @@ pub struct SourceSnapshot {
     pub content: Sources,
     /// Their size, without the configs that the store holds anyway.
     pub bytes: usize,
+    /// What salts their files, if they stand for a workload's content that has its salt already.
+    pub fixed_salting: Option<Salting>,
     /// The uids of the Secrets among them.
     pub secret_uids: BTreeMap<SourceRef, String>,
     /// The ConfigMaps and Secrets among them that a controller owns.
@@ -110,10 +115,46 @@ impl SourceSnapshot {
         content
     }
 
+    /// Gives the content of a workload the salt of its published revision, or else a new one.
+    #[must_use]
+    pub fn salted_for(
+        &self,
+        namespace: &str,
+        content: Content,
+        (workload, head): (&ObservedWorkload, Option<&Head>),
+    ) -> Content {
+        let paths = content.bundle.files.keys();
+        let copied = paths.filter_map(|path| Some(origin(path)?.0.within(namespace)));
+        let uids: Vec<_> = copied
+            .filter_map(|source| self.secret_uids.get(&source))
+            .collect();
+        let stamped = workload
+            .versions
+            .iter()
+            .filter_map(|version| version.hash());
+        let salting = Salting::of_secrets(uids).after(head).knowing(stamped);
+        content.salted(salting)
+    }
+
+    /// What salts the files of a config with these sources, which may return to the `logged`
+    /// hashes.
+    pub fn salting<'h>(
+        &self,
+        head: Option<&Head>,
+        logged: impl Iterator<Item = &'h String>,
+    ) -> Salting {
+        self.fixed_salting.clone().unwrap_or_else(|| {
+            let shared = self.publications.values().map(|published| &published.uid);
+            let uids = self.secret_uids.values().chain(shared);
+            Salting::of_secrets(uids).after(head).knowing(logged)
+        })
+    }
+
     /// These sources as they would be if they had the content of a revision.
     #[must_use]
     pub fn with_content(&self, namespace: &str, bundle: &Bundle) -> Self {
         let mut sources = self.clone();
+        sources.fixed_salting = Some(Salting::like(bundle));
         for (source, keys) in copies(bundle) {
             (sources.content.keys).insert(source.within(namespace), Some(Arc::new(keys)));
         }

@@ -477,6 +477,7 @@ mod tests {
             config_uid: "u1".into(),
             highest: *revisions.end(),
             observed: ObservedHead::Owned(PublishedHead {
+                rules: quorate_resolve::compat::MergeRules::default(),
                 version,
                 head,
                 provenance: [0; 32],

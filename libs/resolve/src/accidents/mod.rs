@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-use quorate_crds::DistributedConfig;
+use quorate_crds::{Accidents, DistributedConfig, DistributedConfigSpec, File};
 
 use self::{
     pem::Key,
@@ -35,6 +35,21 @@ pub struct Accident {
     pub reason: String,
     /// When it ends by itself.
     pub until: Option<Timestamp>,
+}
+
+/// Whether a config has files that no writer of a format vouches for, or asks for the check.
+#[must_use]
+pub fn are_possible(spec: &DistributedConfigSpec) -> bool {
+    let is_free_text = |file: &File| {
+        file.config_map_key_ref.is_some()
+            || file.secret_key_ref.is_some()
+            || file.template.is_some()
+            || crate::files::syntax_of(file) == Syntax::Text
+    };
+    spec.validation.as_ref().and_then(|of| of.accidents) == Some(Accidents::Hold)
+        || spec.workload.is_some()
+        || !spec.files_from.is_empty()
+        || spec.files.iter().any(is_free_text)
 }
 
 /// Returns the accidents of a change.
@@ -74,13 +89,13 @@ pub fn find([old, new]: [&Survey; 2], now: Timestamp) -> Vec<Accident> {
 fn broken_syntax(path: &str, old: &Facts, new: &Facts) -> Option<String> {
     let syntax = Syntax::of(path).name();
     match (old.form, new.form) {
-        (Form::Sound | Form::Lenient(_), Form::Malformed(_)) if new.is_blank => {
+        (Form::Sound | Form::Commented | Form::Lenient(_), Form::Malformed(_)) if new.is_blank => {
             Some(format!("it was valid {syntax}, and is empty now"))
         }
         (Form::Sound, Form::Lenient(line))
-        | (Form::Sound | Form::Lenient(_), Form::Malformed(line)) => Some(format!(
-            "it was valid {syntax}, and is malformed or cut off at line {line} now"
-        )),
+        | (Form::Sound | Form::Commented | Form::Lenient(_), Form::Malformed(line)) => Some(
+            format!("it was valid {syntax}, and is malformed or cut off at line {line} now"),
+        ),
         _ => None,
     }
 }
@@ -199,9 +214,6 @@ impl Verdict {
             });
             if accident.is_grave && may_hold && !is_selected && spec.holds_accidents() {
                 verdict.denials.push(change::denial(config, &text));
-            } else if accident.is_grave && !is_selected && !spec.holds_accidents() {
-                let advice = "`validation.accidents: Hold` would hold such a change back";
-                verdict.warnings.push(warning(format!("{text}; {advice}")));
             } else {
                 verdict.warnings.push(warning(text));
             }

@@ -8,9 +8,9 @@ use serde::de::IgnoredAny;
 use sha2::{Digest, Sha256};
 
 use super::pem::{Certificate, Key, Pem};
-use crate::{Bundle, Position, Syntax, parse, yaml};
+use crate::{Bundle, Position, Syntax, placeholders, yaml};
 
-/// The largest file of TOML, or of JSON with comments, that is parsed. Their parsers build a tree,
+/// The largest file of TOML that is parsed. Its parser builds a tree,
 /// and a survey is made outside of the workers and their limits.
 const MAX_TREE_BYTES: usize = 128 << 10;
 
@@ -41,9 +41,11 @@ pub(super) struct Facts {
 pub(super) enum Form {
     /// It was not parsed.
     Unknown,
-    /// It has.
+    /// It has, once its placeholders are filled in.
     Sound,
-    /// It is JSON only for readers that accept comments and trailing commas, from this line on.
+    /// It is JSON with comments, so its reader is a lenient one.
+    Commented,
+    /// It is JSON only for readers that accept trailing commas, from this line on.
     Lenient(usize),
     /// It has not, from this line on.
     Malformed(usize),
@@ -169,31 +171,52 @@ pub(super) fn sibling(path: &str) -> String {
 
 /// Checks only what every reader demands, so YAML may have duplicate keys, tags and documents.
 fn form(path: &str, bytes: &[u8]) -> Form {
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-    let (text, is_small) = (
-        || String::from_utf8_lossy(bytes),
-        bytes.len() <= MAX_TREE_BYTES,
-    );
-    match Syntax::of_extension(path) {
-        Some(Syntax::Json) => match serde_json::from_slice::<IgnoredAny>(bytes) {
+    let Some(syntax) = Syntax::of_extension(path) else {
+        return Form::Unknown;
+    };
+    let text = String::from_utf8_lossy(bytes);
+    let text = text.trim_start_matches('\u{feff}');
+    match form_of_text(text, syntax) {
+        Form::Malformed(_) => form_of_text(&placeholders::filled(text), syntax),
+        form => form,
+    }
+}
+
+fn form_of_text(text: &str, syntax: Syntax) -> Form {
+    match syntax {
+        Syntax::Json => form_of_json(text),
+        Syntax::Yaml => yaml::malformed_line(text).map_or(Form::Sound, Form::Malformed),
+        Syntax::Toml if text.len() <= MAX_TREE_BYTES => match toml::de::DeTable::parse(text) {
             Ok(_) => Form::Sound,
-            Err(error) if error.is_eof() || !is_small => Form::Malformed(error.line()),
-            Err(error) => match parse(bytes, Syntax::Json) {
-                Ok(_) => Form::Lenient(error.line()),
-                Err(error) => Form::Malformed(error.position.line),
-            },
-        },
-        Some(Syntax::Yaml) => yaml::malformed_line(&text()).map_or(Form::Sound, Form::Malformed),
-        Some(Syntax::Toml) if is_small => {
-            let text = text();
-            match toml::de::DeTable::parse(&text).err() {
-                None => Form::Sound,
-                Some(error) => {
-                    let start = error.span().map_or(text.len(), |span| span.start);
-                    Form::Malformed(Position::of(&text, start).line)
-                }
+            Err(error) => {
+                let start = error.span().map_or(text.len(), |span| span.start);
+                Form::Malformed(Position::of(text, start).line)
             }
-        }
+        },
         _ => Form::Unknown,
     }
+}
+
+fn form_of_json(text: &str) -> Form {
+    let check = |text: &str| serde_json::from_str::<IgnoredAny>(text).map_err(|error| error.line());
+    let Err(line) = check(text) else {
+        return Form::Sound;
+    };
+    let mut stripped = text.to_owned();
+    if json_strip_comments::strip(&mut stripped).is_err() {
+        return Form::Malformed(line);
+    }
+    match (check(&stripped), trailing_comma(text, &stripped)) {
+        (Err(line), _) => Form::Malformed(line),
+        (Ok(_), Some(offset)) => Form::Lenient(Position::of(text, offset).line),
+        (Ok(_), None) => Form::Commented,
+    }
+}
+
+/// Returns the offset of the first comma that was stripped, unless a comment is stripped too.
+fn trailing_comma(text: &str, stripped: &str) -> Option<usize> {
+    let pairs = text.bytes().zip(stripped.bytes()).enumerate();
+    let mut changed = pairs.filter(|(_, (before, after))| before != after);
+    let (offset, (first, _)) = changed.next()?;
+    (first == b',' && changed.all(|(_, (byte, _))| byte == b',')).then_some(offset)
 }

@@ -1,7 +1,8 @@
 //! Reads the documents that a layer has or refers to, and makes patches of them.
 
-pub mod empty_keys;
-mod profiles;
+pub mod dropped_nulls;
+mod guess;
+pub mod profiles;
 mod text;
 mod variables;
 mod whole_files;
@@ -15,17 +16,34 @@ use crate::{
     limits::MAX_PROBLEMS,
     notes::{Notes, warning},
     parse::{
-        self, ParseError, Syntax,
+        self, Document, ParseError, Syntax,
         number::{self, NumberError},
     },
     pointer,
     problem::{Problem, invalid, missing, missing_key},
     sources::{Keys, SourceKind, SourceRef, Sources},
-    tree::{Origin, Tree},
+    tree::{Dots, Origin, Tree},
     value::Value,
     weight::{Budget, Place},
 };
 use text::Text;
+
+/// What the source of a layer can express.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Typing {
+    /// Values of all types.
+    Values,
+    /// Only strings, as in properties.
+    Strings,
+    /// Only strings without nesting: the keys of a ConfigMap or Secret.
+    Keys,
+}
+
+impl Typing {
+    pub const fn has_only_strings(self) -> bool {
+        !matches!(self, Self::Values)
+    }
+}
 
 /// A layer without a configRef, and all that its patches are made from.
 pub struct Reader<'r> {
@@ -49,6 +67,8 @@ pub struct Reader<'r> {
     pub tokens: &'r [String],
     /// Whether the layer's nulls are values. Otherwise, they delete.
     pub keeps_nulls: bool,
+    /// What the source can express, once it is read.
+    pub typing: Typing,
 }
 
 impl Reader<'_> {
@@ -57,7 +77,10 @@ impl Reader<'_> {
     pub fn patches(&mut self) -> Result<Vec<Tree>, Problem> {
         let layer = self.layer;
         let patches = match (&layer.inline, &layer.config_map_ref, &layer.secret_ref) {
-            (Some(inline), ..) => vec![self.patch(self.inline(inline)?, None)?],
+            (Some(inline), ..) => {
+                self.check_dropped_nulls()?;
+                vec![self.patch(self.inline(inline)?.into(), None)?]
+            }
             (_, Some(object), _) => self.object(SourceKind::ConfigMap, object)?,
             (.., Some(object)) => self.object(SourceKind::Secret, object)?,
             _ => Vec::new(),
@@ -79,14 +102,17 @@ impl Reader<'_> {
     }
 
     /// Makes the patch of the next document.
-    fn patch(&mut self, value: Value, text: Option<&Text<'_>>) -> Result<Tree, Problem> {
+    fn patch(&mut self, document: Document, text: Option<&Text<'_>>) -> Result<Tree, Problem> {
+        let Document {
+            value,
+            mut spelling,
+        } = document;
         let place = Place::at(self.tokens);
         self.budget
             .take(&value, place)
             .map_err(|error| invalid(error.to_string()).pointer(&self.pointer(&[])))?;
-        if let Some(problem) = profiles::unfollowed(&value, self.layer, &self.config.spec) {
-            self.warn(problem);
-        }
+        let unfollowed = profiles::unfollowed(&value, self.layer, &self.config.spec);
+        self.notes.profiles.unfollowed.extend(unfollowed);
         let style = self.key_style(text);
         let origin = Origin {
             layer: self.index,
@@ -100,6 +126,16 @@ impl Reader<'_> {
             KeyStyle::Nested => keys::nested_patch(value, origin, place.depth)
                 .map_err(|error| self.key_problem(text, &error))?,
         };
+        // A layer that names its version of YAML asks for the values, which all readers share.
+        if self.layer.format.is_some() {
+            spelling.keep_only_omissions();
+        }
+        if !self.sources.has_old_rules {
+            patch.spell(spelling, origin);
+        }
+        if self.layer.keys == Some(KeyStyle::Literal) {
+            patch.mark_literal();
+        }
         match text.map(|text| text.syntax) {
             Some(Syntax::Env) => patch.mark_variables(),
             Some(Syntax::Ini) => patch.mark_verbatim(Syntax::Ini),
@@ -141,8 +177,7 @@ impl Reader<'_> {
             None => return Err(missing(&source)),
         };
         let Some(key) = &object.key else {
-            let value = self.all_keys(&source, keys);
-            return Ok(vec![self.patch(value, None)?]);
+            return Ok(vec![self.all_keys(&source, keys)?]);
         };
         match keys.0.get(key) {
             Some(bytes) => self.key(source, key, bytes),
@@ -151,7 +186,8 @@ impl Reader<'_> {
         }
     }
 
-    fn all_keys(&mut self, source: &SourceRef, keys: &Keys) -> Value {
+    fn all_keys(&mut self, source: &SourceRef, keys: &Keys) -> Result<Tree, Problem> {
+        self.typing = Typing::Keys;
         let mut members = IndexMap::new();
         for (key, bytes) in &keys.0 {
             let files = self.config.spec.files.iter();
@@ -161,12 +197,7 @@ impl Reader<'_> {
                     .or(file.config_map_key_ref.as_ref())
             });
             if let Ok(text) = std::str::from_utf8(bytes) {
-                if let Some(warning) = self.whole_file(source, key, text) {
-                    self.notes
-                        .whole_file
-                        .get_or_insert_with(|| Box::new(warning.clone()));
-                    self.notes.warn(warning);
-                }
+                self.check_whole_file(source, key, text)?;
                 members.insert(key.clone(), Value::String(text.to_owned()));
             } else if !copied.any(|copy| copy.name == source.name && copy.key == *key) {
                 self.warn(warning(format!(
@@ -175,7 +206,15 @@ impl Reader<'_> {
                 )));
             }
         }
-        Value::Object(members)
+        let mut patch = self.patch(Value::Object(members).into(), None)?;
+        if let Tree::Object { members, .. } = &mut patch {
+            for (name, member) in members {
+                if name.contains('.') && self.is_used_as_text(source, name) {
+                    member.change_key(|key| key.dots = Dots::Literal);
+                }
+            }
+        }
+        Ok(patch)
     }
 
     fn warn(&mut self, warning: Problem) {

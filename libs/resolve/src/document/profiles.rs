@@ -4,10 +4,40 @@ use std::collections::BTreeSet;
 
 use quorate_crds::{DistributedConfigSpec, Layer};
 
-use crate::{Problem, Value, limits::MAX_DEPTH, notes::warning};
+use crate::{Problem, ProblemKind, Value, limits::MAX_DEPTH, notes::warning, parse::Document};
+
+const OPERATORS: [char; 5] = ['&', '|', '!', '(', ')'];
+
+/// What the documents of a config say about profiles.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Profiles {
+    /// The profiles by which documents are chosen.
+    in_conditions: BTreeSet<String>,
+    /// The warning about each document that turns on further profiles, with their names.
+    pub unfollowed: Vec<(Problem, Vec<String>)>,
+}
+
+impl Profiles {
+    /// Returns the findings once all layers are read. Each is a refusal if Spring would choose
+    /// other documents, and otherwise a warning, since the profile may have a file that no layer
+    /// reads.
+    pub fn findings(self) -> impl Iterator<Item = Problem> {
+        self.unfollowed.into_iter().map(move |(mut found, names)| {
+            if names.iter().any(|name| self.in_conditions.contains(name)) {
+                found.kind = ProblemKind::SourceInvalid;
+            }
+            found
+        })
+    }
+}
 
 /// Returns the documents that apply on Kubernetes with these profiles, without their conditions.
-pub fn active(documents: Vec<Value>, profiles: &[String]) -> Result<Vec<Value>, String> {
+/// Notes the profiles that any condition names.
+pub fn active(
+    documents: Vec<Document>,
+    profiles: &[String],
+    noted: &mut Profiles,
+) -> Result<Vec<Document>, String> {
     let mut active = Vec::new();
     for (index, mut document) in documents.into_iter().enumerate() {
         let [expressions, legacy, platforms] = [
@@ -15,11 +45,13 @@ pub fn active(documents: Vec<Value>, profiles: &[String]) -> Result<Vec<Value>, 
             "spring.profiles",
             "spring.config.activate.oncloudplatform",
         ]
-        .map(|name| take(&mut document, name));
+        .map(|name| take(&mut document.value, name));
         let expressions = expressions
             .iter()
             .chain(&legacy)
             .flat_map(|list| list.split(','));
+        let names = expressions.clone().flat_map(|text| text.split(OPERATORS));
+        (noted.in_conditions).extend(names.map(|name| name.trim().to_owned()));
         let results: Option<Vec<_>> = expressions
             .map(|mut rest| expression(&mut rest, profiles, MAX_DEPTH).filter(|_| rest.is_empty()))
             .collect();
@@ -33,6 +65,7 @@ pub fn active(documents: Vec<Value>, profiles: &[String]) -> Result<Vec<Value>, 
                 .iter()
                 .all(|name| name.eq_ignore_ascii_case("kubernetes"))
         {
+            document.spelling.read_omitted_as_text();
             active.push(document);
         }
     }
@@ -40,12 +73,12 @@ pub fn active(documents: Vec<Value>, profiles: &[String]) -> Result<Vec<Value>, 
 }
 
 /// Warns if a document turns on a profile that a layer's `profiles` lack. Spring would merge the
-/// documents of that profile, and Quorate does not.
+/// documents of that profile, and Quorate does not. Also returns the names.
 pub fn unfollowed(
     document: &Value,
     layer: &Layer,
     spec: &DistributedConfigSpec,
-) -> Option<Problem> {
+) -> Option<(Problem, Vec<String>)> {
     let choosing = || {
         spec.layers
             .iter()
@@ -70,10 +103,12 @@ pub fn unfollowed(
             Some(_) => "other profiles".to_owned(),
             None => format!("{:.120}", lacking.join(", ")),
         };
-        Some(warning(format!(
+        let found = warning(format!(
             "{property} is not followed, so the files lack the documents of {names}; list them in \
              each layer's `profiles`, or let Spring merge the files of `filesFrom`"
-        )))
+        ));
+        let lacking = lacking.into_iter().map(str::to_owned).collect();
+        Some((found.layer(&layer.name), lacking))
     })
 }
 
@@ -136,7 +171,7 @@ fn operand(rest: &mut &str, profiles: &[String], depth: usize) -> Option<bool> {
     if skip(rest, '(') {
         return expression(rest, profiles, depth).filter(|_| skip(rest, ')'));
     }
-    let (name, after) = rest.split_at(rest.find(['&', '|', '!', '(', ')']).unwrap_or(rest.len()));
+    let (name, after) = rest.split_at(rest.find(OPERATORS).unwrap_or(rest.len()));
     *rest = after;
     let name = name.trim();
     (!name.is_empty()).then(|| profiles.iter().any(|profile| profile == name))

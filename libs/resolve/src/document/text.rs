@@ -1,13 +1,13 @@
 //! Reads one key of a ConfigMap or Secret: chooses its syntax, and then its documents.
 
 use indexmap::IndexMap;
-use quorate_crds::{KeyStyle, LayerFormat};
+use quorate_crds::KeyStyle;
 
-use super::{Reader, empty_keys, profiles, variables};
+use super::{Reader, Typing, profiles, variables};
 use crate::{
     Position, keys,
     notes::warning,
-    parse::{self, Doubt, Doubts, ParseError, Syntax},
+    parse::{self, Document, Doubts, ParseError, Syntax},
     problem::{Problem, invalid},
     sources::{SourceKind, SourceRef},
     tree::Tree,
@@ -32,10 +32,16 @@ impl Reader<'_> {
         let layer = self.layer;
         let syntax = match (layer.format, Syntax::of_extension(key)) {
             (Some(format), _) => format.into(),
-            (None, None) => self.guess(bytes),
+            (None, None) => self.guess(source.kind, bytes),
             (None, Some(Syntax::Ini)) if is_yaml_mapping(bytes) => Syntax::Yaml,
             (None, Some(syntax)) => syntax,
         };
+        if matches!(
+            syntax,
+            Syntax::Properties | Syntax::Env | Syntax::Ini | Syntax::Text
+        ) {
+            self.typing = Typing::Strings;
+        }
         if parse::text(bytes).is_ok_and(|text| text.trim().is_empty()) {
             self.notes.blank.push(layer.name.clone());
             if syntax == Syntax::Json {
@@ -62,7 +68,7 @@ impl Reader<'_> {
         if self.tokens.is_empty()
             && !documents
                 .iter()
-                .all(|value| matches!(value, Value::Object(_)))
+                .all(|document| matches!(document.value, Value::Object(_)))
         {
             return Err(invalid(format!(
                 "key {key:?} of {} is read as {}, and is not an object; place it below one with `at`, \
@@ -75,46 +81,14 @@ impl Reader<'_> {
                 }
             )));
         }
-        let (empty_keys, mut patches) = (empty_keys::find(&text, &documents), Vec::new());
-        for document in documents {
-            self.note_empty_keys(&empty_keys, &document, &patches);
-            patches.push(self.patch(document, Some(&text))?);
-        }
-        Ok(patches)
-    }
-
-    /// Chooses between YAML and text for a key such as `password`.
-    fn guess(&mut self, bytes: &[u8]) -> Syntax {
-        if self.tokens.is_empty() {
-            return Syntax::Yaml;
-        }
-        let (Ok(text), Ok(value)) = (parse::text(bytes), parse::parse(bytes, Syntax::Yaml)) else {
-            return Syntax::Yaml;
-        };
-        let line = text.trim_end_matches(['\r', '\n']);
-        let is_quoted = ['"', '\'']
-            .iter()
-            .any(|quote| line.starts_with(*quote) && line.ends_with(*quote));
-        let doubt = match &value {
-            // A document without overrides.
-            Value::Null if self.earlier.is_some_and(Tree::has_live_member) => return Syntax::Yaml,
-            Value::List(_) | Value::Object(_) if line.contains('\n') => return Syntax::Yaml,
-            Value::List(_) | Value::Object(_) => "a list or an object",
-            Value::Bool(_) | Value::Number(_) if value.to_json().to_string().as_str() == line => {
-                return Syntax::Yaml;
-            }
-            Value::String(read) if read == line && line != text => {
-                "a string without the final line break"
-            }
-            Value::String(_) if is_quoted => "a string without the quotes",
-            _ => return Syntax::Text,
-        };
-        self.warn(warning(format!("its key is read as YAML, which gives {doubt}; set the layer's `format: Yaml` if that is meant, or `format: Text`")));
-        Syntax::Yaml
+        let documents = documents.into_iter();
+        documents
+            .map(|document| self.patch(document, Some(&text)))
+            .collect()
     }
 
     /// Returns the documents that the layer asks for, and at least one.
-    fn documents(&mut self, text: &Text<'_>) -> Result<Vec<Value>, Problem> {
+    fn documents(&mut self, text: &Text<'_>) -> Result<Vec<Document>, Problem> {
         let layer = self.layer;
         let is_single = layer.document.is_none() && layer.profiles.is_empty();
         let (mut all, doubts) =
@@ -136,17 +110,18 @@ impl Reader<'_> {
             })?];
         }
         if !layer.profiles.is_empty() {
-            all = profiles::active(all, &layer.profiles).map_err(invalid)?;
+            all = profiles::active(all, &layer.profiles, &mut self.notes.profiles)
+                .map_err(invalid)?;
         }
         // An empty document says nothing, and deletes nothing either.
-        all.retain(|value| *value != Value::Null);
+        all.retain(|document| document.value != Value::Null);
         if all.is_empty() {
-            all.push(Value::Object(IndexMap::new()));
+            all.push(Value::Object(IndexMap::new()).into());
         }
         Ok(all)
     }
 
-    /// Warns once of each kind of doubt that the layer's `format` does not settle.
+    /// Warns once of each kind of doubt.
     fn warn_of(&mut self, text: &Text<'_>, doubts: &Doubts) {
         for (first, doubt) in doubts {
             let alike = doubts.iter().filter(|(_, other)| other == doubt);
@@ -155,18 +130,7 @@ impl Reader<'_> {
             }
             let lines: Vec<_> = alike.map(|(at, _)| at.line.to_string()).collect();
             let (key, lines) = (text.key, lines.join(", "));
-            let reason = match (doubt, self.layer.format) {
-                (Doubt::Word, None) => format!(
-                    "key {key:?} has a word such as off, no or 1_000 in line {lines}, which is a string in the files; set \
-                     the layer's `format: Yaml11` if your program reads it as a boolean or a number, or `format: Yaml`"
-                ),
-                (Doubt::Date, None | Some(LayerFormat::Yaml11)) => format!(
-                    "key {key:?} has a date or time in line {lines}, which is a string in quotes in the files; \
-                     quote it to confirm that, or write the file by a template or copy it whole"
-                ),
-                (Doubt::Ini(reason), _) => format!("line {lines} of key {key:?} {reason}"),
-                (Doubt::Word | Doubt::Date, Some(_)) => continue,
-            };
+            let reason = format!("line {lines} of key {key:?} {doubt}");
             self.warn(warning(reason).position(Some(*first)));
         }
     }
@@ -186,7 +150,7 @@ impl Reader<'_> {
             .variables
             .iter()
             .map(|(name, variable)| (name.clone(), Value::String(variable.text.clone())));
-        let mut patch = self.patch(Value::Object(values.collect()), Some(text))?;
+        let mut patch = self.patch(Value::Object(values.collect()).into(), Some(text))?;
         for (name, variable) in read.variables {
             let path = match self.key_style(Some(text)) {
                 KeyStyle::Nested => keys::tokens(&name),

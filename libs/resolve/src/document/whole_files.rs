@@ -1,19 +1,26 @@
-//! Finds the files that a layer without `key` takes as one string by mistake.
+//! Refuses the documents that a layer without `key` would take as one string by mistake.
 
 use quorate_crds::{File, KeyStyle};
 
 use super::Reader;
-use crate::{Location, Problem, SourceKind, SourceRef, Syntax, files, notes::warning, pointer};
+use crate::{Location, Problem, SourceKind, SourceRef, Syntax, files, pointer, problem::invalid};
 
 impl Reader<'_> {
-    /// Returns the warning for a key whose text was probably meant to be parsed.
-    pub(super) fn whole_file(&self, source: &SourceRef, key: &str, text: &str) -> Option<Problem> {
-        let syntax = Syntax::of_extension(key).filter(|syntax| has_structure(text, *syntax))?;
-        let mut files = self.config.spec.files.iter().chain(&self.root.spec.files);
-        let is_meant = self.layer.keys == Some(KeyStyle::Literal)
-            || files.any(|file| self.uses_as_text(file, source, key));
-        if is_meant {
-            return None;
+    /// Refuses a key whose text was meant to be parsed, since its values would override nothing.
+    pub(super) fn check_whole_file(
+        &self,
+        source: &SourceRef,
+        key: &str,
+        text: &str,
+    ) -> Result<(), Problem> {
+        let Some(syntax) = Syntax::of_extension(key).filter(|syntax| has_structure(text, *syntax))
+        else {
+            return Ok(());
+        };
+        let is_meant =
+            self.layer.keys == Some(KeyStyle::Literal) || self.is_used_as_text(source, key);
+        if is_meant || self.sources.has_old_rules {
+            return Ok(());
         }
         let field = if source.kind == SourceKind::Secret {
             "secretRef"
@@ -21,15 +28,17 @@ impl Reader<'_> {
             "configMapRef"
         };
         let reason = format!(
-            "the {} file {key} of {source} becomes one string. Set `key: {key}` in {field} to \
+            "the {} file {key} of {source} would become one string; set `key: {key}` in {field} to \
              merge its values, or `keys: Literal` in the layer if the string is meant",
             syntax.name()
         );
-        Some(
-            warning(reason)
-                .within(Location::Field(field))
-                .layer(&self.layer.name),
-        )
+        Err(invalid(reason).within(Location::Field(field)))
+    }
+
+    /// Whether a file takes the text of a key as it is.
+    pub(super) fn is_used_as_text(&self, source: &SourceRef, key: &str) -> bool {
+        let mut files = self.config.spec.files.iter().chain(&self.root.spec.files);
+        files.any(|file| self.uses_as_text(file, source, key))
     }
 
     fn uses_as_text(&self, file: &File, source: &SourceRef, key: &str) -> bool {

@@ -140,7 +140,7 @@ fn add_named(
             }
             taken.insert(key, source.clone());
             let file = BundleFile {
-                mode: mode(item, secret),
+                mode: mode(item).unwrap_or(sources.default_mode(secret)),
                 secret,
                 bytes: bytes.clone(),
             };
@@ -192,8 +192,6 @@ fn top_of(path: &str) -> &str {
     path.split_once('/').map_or(path, |(top, _)| top)
 }
 
-fn mode(item: &FilesFrom, is_secret: bool) -> u32 {
-    let default = if is_secret { 0o440 } else { 0o444 };
-    item.mode
-        .map_or(default, |mode| mode.unsigned_abs() & 0o777)
+fn mode(item: &FilesFrom) -> Option<u32> {
+    item.mode.map(|mode| mode.unsigned_abs() & 0o777)
 }

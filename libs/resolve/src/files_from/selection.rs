@@ -67,7 +67,7 @@ pub fn selections(config: &DistributedConfig) -> Result<Vec<Selection>, Problem>
                 capacity: super::capacity(&config.spec),
                 max_bytes: of.max_bytes_per_namespace.and_then(|n| n.try_into().ok()),
                 optional: of.optional,
-                mode: super::mode(item, false),
+                mode: super::mode(item).unwrap_or(crate::files::DEFAULT_MODE),
             })
         })
         .collect()

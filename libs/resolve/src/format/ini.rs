@@ -58,6 +58,12 @@ fn lines(tree: &Tree, path: &[String], value: &Value) -> Result<String, FormatEr
             Ok(format!("{key} ={text}\n"))
         }
         Value::String(text) if is_verbatim || is_plain(text) => Ok(format!("{key} = {text}\n")),
+        Value::String(text) if text.strip_suffix('\n').is_some_and(is_plain) => {
+            Err(FormatError::at(
+                path,
+                "the value ends with a line break, which INI cannot represent: store it without one, as by `echo -n`",
+            ))
+        }
         Value::String(_) => Err(needs_quotes()),
         Value::DateTime(date) => Ok(format!("{key} = {date}\n")),
         Value::Bool(_) | Value::Number(_) => Ok(format!("{key} = {}\n", value.to_json())),

@@ -6,6 +6,7 @@ mod env;
 mod flat;
 mod ini;
 mod json;
+pub mod php;
 mod properties;
 #[cfg(test)]
 mod tests;
@@ -19,7 +20,7 @@ use quorate_crds::{Dialect, File, Format, KeyCase};
 use crate::{pointer, tree::Tree, value::Value};
 
 pub use ini::is_plain as is_plain_in_ini;
-pub use yaml::{to_embedded_yaml, to_yaml};
+pub use yaml::{is_plain as is_plain_in_yaml, to_embedded_yaml, to_yaml};
 
 /// How a value is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,7 +110,7 @@ pub fn render(tree: &Tree, options: FormatOptions) -> Result<Vec<u8>, FormatErro
         Format::Yaml => {
             let value = nested(tree, "YAML")?;
             yaml::check(&value)?;
-            to_yaml(&value)
+            yaml::write(&value, &tree.spelling())
         }
         Format::Json => json::write(&nested(tree, "JSON")?)?,
         Format::Toml => toml::write(nested(tree, "TOML")?)?,

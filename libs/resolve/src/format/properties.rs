@@ -11,8 +11,9 @@ use super::{FormatError, flat};
 use crate::{
     flat::{Entry, Part, entries},
     keys::join,
-    tree::Tree,
+    tree::{Dots, Tree},
     value::Value,
+    yaml::Written,
 };
 
 /// Writes a line for each entry.
@@ -22,9 +23,8 @@ pub fn write(tree: &Tree) -> Result<String, FormatError> {
     let mut file = String::new();
     let mut keys: HashMap<String, &Entry<'_>> = HashMap::new();
     for entry in &entries {
-        // As Spring Boot reads it from YAML. Without a line, the reader's default would apply.
-        let of_empty_list = matches!(entry.value, Value::List(_)).then(Default::default);
-        let Some(text) = flat::text(entry, ".properties")?.or(of_empty_list) else {
+        let empty = is_empty_text(tree, entry).then(Default::default);
+        let Some(text) = flat::text(entry, ".properties")?.or(empty) else {
             continue;
         };
         let key = key_of(tree, entry)
@@ -49,11 +49,26 @@ pub fn write(tree: &Tree) -> Result<String, FormatError> {
     Ok(file)
 }
 
-/// Returns the key as Spring Boot flattens it, if that differs: `[a.b]` in the object `limits` is
-/// `limits[a.b]`. A key from a flat document stays as it was written.
+/// Whether Spring Boot reads a value of YAML as an empty string. Without a line, the reader's
+/// default would apply.
+fn is_empty_text(tree: &Tree, entry: &Entry<'_>) -> bool {
+    match entry.value {
+        Value::List(_) => true,
+        Value::Null => {
+            let path: Vec<_> = entry.path.iter().map(ToString::to_string).collect();
+            (tree.at(&path)).is_some_and(|part| part.written() == Some(&Written::OmittedText))
+        }
+        _ => false,
+    }
+}
+
+/// Returns the key as its reader flattens it, if that differs. For Spring Boot, `[a.b]` in the
+/// object `limits` is `limits[a.b]`. For Quarkus, `a.b` in `category` is `category."a.b"`. A key
+/// from a flat document stays as it was written.
 fn key_of(tree: &Tree, entry: &Entry<'_>) -> Option<String> {
     let is_bracketed = |part: &Part<'_>| matches!(part, Part::Key(key) if key.starts_with('[') && key.ends_with(']'));
-    entry.path.iter().find(|part| is_bracketed(part))?;
+    let has_dots = |part: &Part<'_>| matches!(part, Part::Key(key) if key.contains('.'));
+    (entry.path.iter()).find(|part| is_bracketed(part) || has_dots(part))?;
     let (mut key, mut path) = (String::new(), Vec::new());
     for part in &entry.path {
         path.push(part.to_string());
@@ -61,7 +76,9 @@ fn key_of(tree: &Tree, entry: &Entry<'_>) -> Option<String> {
         if matches!(part, Part::Key(_)) && path.len() > 1 && !is_attached {
             key.push('.');
         }
-        key += &join(&[*part]);
+        let is_quoted = has_dots(part) && tree.nearest(&path).key().dots == Dots::Quoted;
+        let quote = if is_quoted { "\"" } else { "" };
+        key.extend([quote, &join(&[*part]), quote]);
     }
     Some(key)
 }

@@ -1,13 +1,17 @@
 //! Writes YAML that all readers read alike. For those of YAML 1.1, such as `PyYAML`, `SnakeYAML`
 //! and kubectl, a plain `no` is false, `12:30` is 750 and `1e16` is a string. The layout is
-//! kubectl's.
+//! kubectl's. A scalar that has a [`Spelling`] from a YAML layer keeps that.
 
 use std::fmt::Write;
 
 use serde_json::Number;
 
 use super::FormatError;
-use crate::{flat::Part, value::Value};
+use crate::{
+    flat::Part,
+    value::Value,
+    yaml::{Spelling, Style, Written},
+};
 
 /// Levels of nesting that `SnakeYAML` reads.
 const MAX_DEPTH: usize = 50;
@@ -52,8 +56,13 @@ fn check_below<'v>(value: &'v Value, path: &mut Vec<Part<'v>>) -> Result<(), For
 /// Writes a document.
 #[must_use]
 pub fn to_yaml(value: &Value) -> String {
+    write(value, Spelling::none())
+}
+
+/// Writes a document with the spelling of its layers.
+pub fn write(value: &Value, spelling: &Spelling) -> String {
     let mut writer = Writer::default();
-    writer.node(value, 0);
+    writer.node(value, spelling, 0);
     writer.text
 }
 
@@ -65,7 +74,7 @@ pub fn to_embedded_yaml(value: &Value) -> Result<String, FormatError> {
     match value {
         Value::String(text) if text.contains([',', ':', '?']) => writer.quoted(text),
         Value::String(text) => writer.string(text),
-        value => writer.node(value, 0),
+        value => writer.node(value, Spelling::none(), 0),
     }
     Ok(writer.text.trim_end_matches('\n').to_owned())
 }
@@ -78,26 +87,52 @@ struct Writer {
 impl Writer {
     /// Writes a value that begins on the current line, and its line break. `indent` is the column
     /// of the keys or dashes in it.
-    fn node(&mut self, value: &Value, indent: usize) {
+    fn node(&mut self, value: &Value, spelling: &Spelling, indent: usize) {
         match value {
             Value::Object(members) if !members.is_empty() => {
                 for (position, (key, member)) in members.iter().enumerate() {
                     self.start_line(position, indent);
-                    self.member(key, member, indent);
+                    self.member(key, member, spelling.part(key), indent);
                 }
             }
             Value::List(items) if !items.is_empty() => {
                 for (position, item) in items.iter().enumerate() {
                     self.start_line(position, indent);
                     self.text += "- ";
-                    self.node(item, indent + 2);
+                    self.node(item, spelling.part(&position.to_string()), indent + 2);
                 }
             }
-            Value::String(text) if is_literal(text) => self.literal(text, indent),
-            scalar => {
-                self.scalar(scalar);
-                self.text.push('\n');
+            scalar => self.line(scalar, spelling.scalar.as_ref(), indent),
+        }
+    }
+
+    /// Writes a value without parts, and its line break.
+    fn line(&mut self, value: &Value, written: Option<&Written>, indent: usize) {
+        let plain = written.and_then(|written| written.plain_for(value));
+        match (value, written, plain.filter(|text| can_stay_plain(text))) {
+            (.., Some(text)) => self.text += text,
+            // Without any text, there would be no document.
+            (Value::Null, Some(written), _) if written.is_omitted() && !self.text.is_empty() => {
+                self.text.truncate(self.text.trim_end_matches(' ').len());
             }
+            (Value::String(text), Some(Written::Marked(Style::Block)), _) if fits_block(text) => {
+                return self.literal(text, indent);
+            }
+            (Value::String(text), Some(Written::Marked(style)), _) => self.marked(text, *style),
+            (Value::String(text), ..) if is_literal(text) => return self.literal(text, indent),
+            _ => self.scalar(value),
+        }
+        self.text.push('\n');
+    }
+
+    /// Writes a string in its style if that fits on a line, and otherwise in double quotes.
+    fn marked(&mut self, text: &str, style: Style) {
+        match style {
+            Style::Plain if can_stay_plain(text) => self.text += text,
+            Style::Single if text.chars().all(is_printable) => {
+                self.text.extend(["'", &text.replace('\'', "''"), "'"]);
+            }
+            _ => self.double_quoted(text),
         }
     }
 
@@ -112,13 +147,16 @@ impl Writer {
         self.text.extend(std::iter::repeat_n(' ', width));
     }
 
-    fn member(&mut self, key: &str, member: &Value, indent: usize) {
+    fn member(&mut self, key: &str, member: &Value, spelling: &Spelling, indent: usize) {
         let start = self.text.len();
         // Ruby's Psych merges what is below <<, even if it is quoted, unless it has a tag.
         if key == "<<" && !member.is_scalar() {
             self.text += "!!str ";
         }
-        self.string(key);
+        match spelling.key {
+            Some(style) => self.marked(key, style),
+            None => self.string(key),
+        }
         if self.text.len() - start > MAX_KEY {
             self.text.insert_str(start, "? ");
             self.text.push('\n');
@@ -131,12 +169,12 @@ impl Writer {
             Value::List(items) if !items.is_empty() => indent,
             _ => {
                 self.text.push(' ');
-                return self.node(member, indent + 2);
+                return self.node(member, spelling, indent + 2);
             }
         };
         self.text.push('\n');
         self.indent(below);
-        self.node(member, below);
+        self.node(member, spelling, below);
     }
 
     /// Writes a scalar, an empty object or an empty list.
@@ -177,8 +215,12 @@ impl Writer {
         // `port: <%= ENV["PORT"] %>`. Escapes would break these parts.
         if text.contains(['"', '\\']) && !text.contains('\'') && text.chars().all(is_printable) {
             self.text.extend(["'", text, "'"]);
-            return;
+        } else {
+            self.double_quoted(text);
         }
+    }
+
+    fn double_quoted(&mut self, text: &str) {
         self.text.push('"');
         for c in text.chars() {
             match c {
@@ -210,7 +252,7 @@ impl Writer {
 
 /// Whether all readers take the text as it is, in a key and in a value: it has neither words nor
 /// characters with a meaning, and cannot be a number or a date.
-fn is_plain(text: &str) -> bool {
+pub fn is_plain(text: &str) -> bool {
     let is_harmless =
         |byte: u8| byte.is_ascii_alphanumeric() || b" $%&()+,-./:;=?@_".contains(&byte);
     begins_plain(text)
@@ -219,6 +261,16 @@ fn is_plain(text: &str) -> bool {
         && !text.contains(": ")
         && !WORDS.iter().any(|word| text.eq_ignore_ascii_case(word))
         && !is_exponent(text)
+}
+
+/// Whether a scalar that was read without quotes means the same on any line of a block. Between
+/// brackets or further to the right, a few more texts are allowed.
+fn can_stay_plain(text: &str) -> bool {
+    let first_word = text.split([' ', '\t']).next().unwrap_or_default();
+    !["-", "?"].contains(&first_word)
+        && !["---", "..."].iter().any(|mark| text.starts_with(mark))
+        && !text.ends_with(':')
+        && text.chars().all(|c| c == '\t' || is_printable(c))
 }
 
 /// Whether a text is like `e1`, which the package yaml takes for a number of YAML 1.1.
@@ -244,11 +296,17 @@ fn begins_plain(text: &str) -> bool {
 }
 
 /// Whether a text is written as a literal block: it has several lines, or no quotes that spare it
-/// escapes, and the block holds exactly this text. Some readers drop spaces at its end, and its
-/// first line determines the indentation.
+/// escapes.
 fn is_literal(text: &str) -> bool {
     let lines = text.strip_suffix('\n').unwrap_or(text);
-    (lines.contains('\n') || text.contains('\'') && text.contains(['"', '\\']))
+    (lines.contains('\n') || text.contains('\'') && text.contains(['"', '\\'])) && fits_block(text)
+}
+
+/// Whether a literal block holds exactly this text. Some readers drop spaces at its end, and its
+/// first line determines the indentation.
+fn fits_block(text: &str) -> bool {
+    let lines = text.strip_suffix('\n').unwrap_or(text);
+    !lines.is_empty()
         && !lines.starts_with(char::is_whitespace)
         && !lines.ends_with(char::is_whitespace)
         && lines

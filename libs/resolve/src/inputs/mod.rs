@@ -252,6 +252,25 @@ pub fn edit_by_object<'s>(
     texts
 }
 
+/// The digest of all that makes a config's files except the values of Secrets. Unlike the edit
+/// among the [`Parts`], it covers the configs whose layers are merged.
+pub(crate) fn digest_without_secrets(root: &DistributedConfig, sources: &Sources) -> String {
+    let is_public = |input: &Input| match &input.read {
+        Read::Shared(reference) => {
+            !matches!(sources.shared.get(reference), Some(Ok(file)) if file.is_secret)
+        }
+        _ => !input.is_secret(),
+    };
+    let mut texts = vec![canonical(&stored::Rendering::of(&root.spec))];
+    for (index, config) in crate::merged_configs(root, sources).into_iter().enumerate() {
+        texts.push(canonical(&config.spec.layers));
+        let mut read = Input::all(config);
+        read.retain(|input| is_public(input) && (index == 0 || input.layer.is_some()));
+        texts.extend(read.iter().filter_map(|input| input.digest(sources, "")));
+    }
+    digest("", texts.iter().map(String::as_bytes))
+}
+
 /// The digests of the parts of some inputs. Heads store them, so every version must compute the
 /// same ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

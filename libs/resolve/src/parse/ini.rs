@@ -5,7 +5,7 @@ mod order;
 
 use indexmap::{IndexMap, map::Entry};
 
-use super::{Doubt, Doubts, ParseError};
+use super::{Doubts, ParseError};
 use crate::{Position, limits::MAX_WARNINGS, value::Value};
 use order::Order;
 
@@ -75,7 +75,7 @@ pub fn parse(text: &str) -> Result<(Value, Doubts), ParseError> {
 
 fn note(doubts: &mut Doubts, at: Position, reason: &'static str) {
     if doubts.len() < MAX_WARNINGS {
-        doubts.push((at, Doubt::Ini(reason)));
+        doubts.push((at, reason));
     }
 }
 

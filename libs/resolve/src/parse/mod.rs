@@ -97,19 +97,24 @@ impl Syntax {
     }
 }
 
-/// Something in a document that its readers understand differently.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Doubt {
-    /// A boolean or number of YAML 1.1 only.
-    Word,
-    /// A date or time of YAML 1.1.
-    Date,
-    /// What is wrong with a line of INI, and what to do.
-    Ini(&'static str),
+/// The first lines of INI that its readers understand differently, each with what to do.
+pub type Doubts = Vec<(Position, &'static str)>;
+
+/// One document of a text.
+pub struct Document {
+    pub value: Value,
+    /// How YAML has written it.
+    pub spelling: yaml::Spelling,
 }
 
-/// The first doubts of a text.
-pub type Doubts = Vec<(Position, Doubt)>;
+impl From<Value> for Document {
+    fn from(value: Value) -> Self {
+        Self {
+            value,
+            spelling: yaml::Spelling::default(),
+        }
+    }
+}
 
 /// An error in a document, with its position.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -165,9 +170,8 @@ pub fn parse(bytes: &[u8], syntax: Syntax) -> Result<Value, ParseError> {
         Syntax::Properties => object(properties::lines(text)?),
         Syntax::Env => object(env::lines(text)?),
         Syntax::Yaml11 => Ok(yaml::documents(text, true, true)?
-            .0
             .pop()
-            .unwrap_or(Value::Null)),
+            .map_or(Value::Null, |document| document.value)),
         Syntax::Ini => Ok(ini::parse(text)?.0),
         Syntax::Text => Ok(Value::String(String::from_utf8_lossy(bytes).into_owned())),
     }
@@ -179,21 +183,22 @@ pub(crate) fn documents(
     bytes: &[u8],
     syntax: Syntax,
     is_single: bool,
-) -> Result<(Vec<Value>, Doubts), ParseError> {
+) -> Result<(Vec<Document>, Doubts), ParseError> {
     let values = match syntax {
         Syntax::Yaml | Syntax::Yaml11 => {
-            return yaml::documents(text(bytes)?, syntax == Syntax::Yaml11, is_single);
+            let all = yaml::documents(text(bytes)?, syntax == Syntax::Yaml11, is_single)?;
+            return Ok((all, Vec::new()));
         }
         Syntax::Properties => properties::documents(text(bytes)?, is_single)?
             .into_iter()
             .map(object)
             .collect::<Result<_, _>>()?,
         Syntax::Ini => {
-            return ini::parse(text(bytes)?).map(|(value, doubts)| (vec![value], doubts));
+            return ini::parse(text(bytes)?).map(|(value, doubts)| (vec![value.into()], doubts));
         }
         _ => vec![parse(bytes, syntax)?],
     };
-    Ok((values, Vec::new()))
+    Ok((values.into_iter().map(Document::from).collect(), Vec::new()))
 }
 
 /// Returns the position of a value in a document that parses, or else of its nearest ancestor. Keys

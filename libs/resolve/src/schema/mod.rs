@@ -5,7 +5,7 @@ mod types;
 mod violations;
 
 pub use formats::is_known_format;
-pub use types::convert;
+pub use types::{Convertible, allows_text, convert};
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

@@ -7,13 +7,49 @@ use jsonschema::{
 };
 use quorate_crds::Object;
 
-use crate::{Tree, Value, pointer, types};
+use crate::{Tree, Value, pointer, types, yaml::Written};
 
 /// A converted value may switch on further subschemas, through `if`.
 const ROUNDS: usize = 4;
 
+/// The layers whose values a schema may convert, by index.
+#[derive(Default)]
+pub struct Convertible {
+    /// All their strings.
+    pub strings: Vec<usize>,
+    /// Only YAML's words without quotes, such as `off`.
+    pub words: Vec<usize>,
+}
+
+impl Convertible {
+    pub const fn is_empty(&self) -> bool {
+        self.strings.is_empty() && self.words.is_empty()
+    }
+
+    fn covers(&self, part: &Tree) -> bool {
+        let is_word = part.written().and_then(Written::in_yaml_11).is_some();
+        part.layers().first().is_some_and(|layer| {
+            let layer = usize::from(*layer);
+            self.strings.contains(&layer) || (is_word && self.words.contains(&layer))
+        })
+    }
+}
+
+/// Whether a schema says that this text may stand at a path, and does not merely say nothing.
+pub fn allows_text(schema: &Object, tree: &Tree, path: &[String], text: &str) -> bool {
+    let Ok(validator) = super::validator(schema) else {
+        return false;
+    };
+    let mut value = tree.to_json();
+    let mut violations_with = |part: serde_json::Value| {
+        *value.pointer_mut(&pointer::of(path))? = part;
+        Some(validator.iter_errors(&value).count())
+    };
+    violations_with(text.into()) < violations_with(serde_json::json!([[]]))
+}
+
 /// Converts the strings that these layers gave.
-pub fn convert(schema: &Object, tree: &mut Tree, layers: &[usize]) {
+pub fn convert(schema: &Object, tree: &mut Tree, layers: &Convertible) {
     // Validation reports an unusable schema.
     let Ok(validator) = super::validator(schema) else {
         return;
@@ -30,7 +66,7 @@ pub fn convert(schema: &Object, tree: &mut Tree, layers: &[usize]) {
 }
 
 /// Returns whether a string was converted.
-fn correct(error: &ValidationError<'_>, tree: &mut Tree, layers: &[usize]) -> bool {
+fn correct(error: &ValidationError<'_>, tree: &mut Tree, layers: &Convertible) -> bool {
     if let Kind::AnyOf { context } | Kind::OneOfNotValid { context } = error.kind() {
         // Only an alternative that lacks nothing but types.
         let Some(errors) = context.iter().find(|errors| errors.iter().all(is_curable)) else {
@@ -43,15 +79,8 @@ fn correct(error: &ValidationError<'_>, tree: &mut Tree, layers: &[usize]) -> bo
             > 0;
     }
     let path = pointer::tokens(error.instance_path().as_str()).unwrap_or_default();
-    if let Some((
-        Tree::Leaf {
-            value, layers: of, ..
-        },
-        rest,
-    )) = tree.leaf_mut(&path)
-        && of
-            .first()
-            .is_some_and(|layer| layers.contains(&usize::from(*layer)))
+    if tree.at(&path).is_some_and(|part| layers.covers(&part))
+        && let Some((Tree::Leaf { value, .. }, rest)) = tree.leaf_mut(&path)
         && let Some((string, wanted)) = rest
             .iter()
             .try_fold(value, |value, token| part(value, token))

@@ -15,7 +15,7 @@ use std::{
 
 use quorate_crds::{
     DistributedConfig, File, KeyRef, ProtectedWorkload,
-    head::{Bundle, BundleFile, MAX_BYTES},
+    head::{Bundle, BundleFile, MAX_BYTES, Salting},
 };
 
 use crate::{Keys, Problem, ProblemKind, limits::MAX_FILES};
@@ -103,6 +103,8 @@ pub struct Content {
     /// Whether the change from the published files waits for a person. Those who compare them set
     /// it.
     pub is_held: bool,
+    /// What has salted the files, and salts others that are made from them.
+    pub salting: Salting,
 }
 
 impl Content {
@@ -143,6 +145,14 @@ impl Content {
             content.bundle.files.extend(files(source, keys));
         }
         content
+    }
+
+    /// Salts the files.
+    #[must_use]
+    pub fn salted(mut self, salting: Salting) -> Self {
+        salting.apply(&mut self.bundle);
+        self.salting = salting;
+        self
     }
 
     /// Records that a key of a ConfigMap is in its `binaryData`, of which kubelet makes no
@@ -279,7 +289,7 @@ pub fn with_files(config: &DistributedConfig, bundle: &Bundle) -> DistributedCon
             template: key.is_none().then(String::new),
             config_map_key_ref: copied.clone().filter(|_| !source.is_secret),
             secret_key_ref: copied.filter(|_| source.is_secret),
-            mode: (file.mode == BINARY_DATA_MODE).then_some(BINARY_DATA_MODE.cast_signed()),
+            mode: Some(file.mode.cast_signed()),
             ..File::default()
         })
     };

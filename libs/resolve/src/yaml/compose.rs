@@ -5,13 +5,14 @@ use std::collections::{HashMap, HashSet, hash_map};
 use granit_parser::{Event, ScalarStyle, Span, Tag};
 
 use super::{
+    Style, Written,
     node::{Entry, Kind, Node},
-    scalar::{ScalarError, Schema, is_date_in_11, is_non_specific, is_null, only_in_11},
+    scalar::{ScalarError, Schema, is_non_specific, is_null},
 };
 use crate::{
     ParseError, Position,
-    limits::{MAX_DEPTH, MAX_WARNINGS},
-    parse::{Doubt, Doubts},
+    format::is_plain_in_yaml,
+    limits::MAX_DEPTH,
     pointer,
     weight::{LimitError, NODE_WEIGHT},
 };
@@ -25,8 +26,6 @@ pub struct Composer {
     pub documents: Vec<Node>,
     /// What is wrong with the text, apart from its syntax.
     pub errors: Vec<ParseError>,
-    /// The first values that YAML 1.1 reads differently.
-    pub ambiguous: Doubts,
     /// Whether a second document is an error.
     pub is_single: bool,
     schema: Schema,
@@ -67,7 +66,6 @@ impl Composer {
         Self {
             documents: Vec::new(),
             errors: Vec::new(),
-            ambiguous: Vec::new(),
             is_single: false,
             schema,
             document: Position::START,
@@ -93,9 +91,7 @@ impl Composer {
                 if is_plain && text == "<<" && self.awaits_key() {
                     return self.begin_merge(position);
                 }
-                if is_plain && !self.awaits_key() {
-                    self.note_doubt(position, &text);
-                }
+                let is_spelled = tag.is_none() && self.schema != Schema::Kubectl;
                 let weight = NODE_WEIGHT + text.len();
                 let kind = self
                     .resolve(&text, style, tag.as_deref())
@@ -106,7 +102,7 @@ impl Composer {
                 let node = Node {
                     position,
                     is_literal: style == ScalarStyle::Literal,
-                    is_omitted: is_plain && text.is_empty(),
+                    written: is_spelled.then(|| written(&text, style)).flatten(),
                     kind: kind.unwrap_or_else(|| Kind::Text(text.into_owned())),
                 };
                 self.weight += weight;
@@ -149,24 +145,13 @@ impl Composer {
                     pointer::push(&mut error.pointer, &items.len().to_string());
                 }
                 OpenKind::Map(map) => {
-                    if let Some(OpenKey::Name(key, _)) = &map.key {
+                    if let Some(OpenKey::Name(key, ..)) = &map.key {
                         pointer::push(&mut error.pointer, key);
                     }
                 }
             }
         }
         self.errors.push(error);
-    }
-
-    fn note_doubt(&mut self, position: Position, text: &str) {
-        let doubt = match only_in_11(text) {
-            Some(_) => Doubt::Word,
-            None if is_date_in_11(text) => Doubt::Date,
-            None => return,
-        };
-        if self.ambiguous.iter().filter(|(_, of)| *of == doubt).count() < MAX_WARNINGS {
-            self.ambiguous.push((position, doubt));
-        }
     }
 
     fn awaits_key(&self) -> bool {
@@ -236,7 +221,7 @@ impl Composer {
         let node = Node {
             position: open.position,
             is_literal: false,
-            is_omitted: false,
+            written: None,
             kind,
         };
         self.finish(node, open.anchor, self.weight - open.weight_before);
@@ -269,7 +254,7 @@ impl Composer {
             return self.add(Node {
                 position,
                 is_literal: false,
-                is_omitted: false,
+                written: None,
                 kind: Kind::Null,
             });
         }
@@ -344,7 +329,7 @@ struct OpenMap {
 
 /// A key whose value follows.
 enum OpenKey {
-    Name(String, Position),
+    Name(String, Position, Option<Style>),
     /// A plain `<<`, which adds the entries of other mappings.
     Merge,
 }
@@ -355,9 +340,14 @@ impl OpenMap {
         match self.key.take() {
             None => {
                 let position = node.position;
+                let style = match node.written {
+                    Some(Written::Plain(_)) => Some(Style::Plain),
+                    Some(Written::Marked(style)) => Some(style),
+                    _ => None,
+                };
                 let key = key_of(node);
                 let is_valid = key.is_some();
-                self.key = Some(OpenKey::Name(key.unwrap_or_default(), position));
+                self.key = Some(OpenKey::Name(key.unwrap_or_default(), position, style));
                 if !is_valid {
                     return Err(
                         "a key must be a string, a number or a boolean; a string that begins \
@@ -365,9 +355,10 @@ impl OpenMap {
                     );
                 }
             }
-            Some(OpenKey::Name(key, position)) => self.entries.push(Entry {
+            Some(OpenKey::Name(key, position, style)) => self.entries.push(Entry {
                 key,
                 position,
+                style,
                 node,
             }),
             Some(OpenKey::Merge) => {
@@ -400,6 +391,17 @@ impl OpenMap {
         all.extend(own);
         all
     }
+}
+
+fn written(text: &str, style: ScalarStyle) -> Option<Written> {
+    Some(match style {
+        ScalarStyle::Plain if text.is_empty() => Written::Omitted,
+        ScalarStyle::Plain if is_plain_in_yaml(text) => return None,
+        ScalarStyle::Plain => Written::Plain(text.into()),
+        ScalarStyle::SingleQuoted => Written::Marked(Style::Single),
+        ScalarStyle::DoubleQuoted => Written::Marked(Style::Double),
+        ScalarStyle::Literal | ScalarStyle::Folded => Written::Marked(Style::Block),
+    })
 }
 
 fn levels(node: &Node) -> usize {

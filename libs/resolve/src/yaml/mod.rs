@@ -4,18 +4,20 @@
 mod compose;
 mod node;
 mod scalar;
+mod spelling;
 
 use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError, StrInput};
 
 use crate::{
     ParseError, Position, Value,
     limits::{MAX_DOCUMENT_WEIGHT, MAX_TOTAL_WEIGHT},
-    parse::Doubts,
+    parse::Document,
     weight::{LimitError, NODE_WEIGHT},
 };
 use compose::Composer;
 pub use node::{Entry, Kind, Node};
 use scalar::Schema;
+pub use spelling::{Spelling, Style, Written};
 
 /// Parses the only document of a text by the core schema of YAML 1.2. An empty document is null.
 ///
@@ -30,12 +32,12 @@ pub(crate) fn position(text: &str, path: &[String]) -> Option<Position> {
     Some(compose(text).ok()??.walk(path).0)
 }
 
-/// Parses a layer's documents, without empty ones. Also returns where YAML 1.1 and 1.2 differ.
+/// Parses a layer's documents, without empty ones.
 pub(crate) fn documents(
     text: &str,
     is_11: bool,
     is_single: bool,
-) -> Result<(Vec<Value>, Doubts), ParseError> {
+) -> Result<Vec<Document>, ParseError> {
     let composer = composed(
         text,
         if is_11 {
@@ -45,35 +47,13 @@ pub(crate) fn documents(
         },
         is_single,
     )?;
-    let values = composer.documents.into_iter().map(Node::into_document);
-    Ok((values.collect::<Result<_, _>>()?, composer.ambiguous))
-}
-
-/// Returns the paths of the first keys that have nothing after their colon, outside of lists.
-pub(crate) fn empty_keys(text: &str, limit: usize) -> Vec<(Vec<String>, Position)> {
-    fn search(node: &Node, path: &mut Vec<String>, found: &mut impl FnMut(&[String], Position)) {
-        let Kind::Map(entries) = &node.kind else {
-            return;
-        };
-        for entry in entries {
-            path.push(entry.key.clone());
-            if entry.node.is_omitted {
-                found(path, entry.position);
-            }
-            search(&entry.node, path, found);
-            path.pop();
-        }
-    }
-    let composer = composed(text, Schema::Core12, false);
-    let mut all = Vec::new();
-    for document in composer.iter().flat_map(|composer| &composer.documents) {
-        search(document, &mut Vec::new(), &mut |path, position| {
-            if all.len() < limit {
-                all.push((path.to_vec(), position));
-            }
-        });
-    }
-    all
+    let document = |mut node| {
+        Ok(Document {
+            spelling: Spelling::take(&mut node),
+            value: node.into_document()?,
+        })
+    };
+    composer.documents.into_iter().map(document).collect()
 }
 
 /// Returns the first line that is not well-formed. Expands no alias, and reads no value.

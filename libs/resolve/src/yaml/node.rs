@@ -3,6 +3,7 @@
 use indexmap::{IndexMap, map};
 use serde_json::Number;
 
+use super::{Style, Written};
 use crate::{ParseError, Position, Value, pointer};
 
 /// A value and its position.
@@ -12,8 +13,8 @@ pub struct Node {
     pub position: Position,
     /// Whether it is a literal block, in which each line is a line of the text around it.
     pub is_literal: bool,
-    /// Whether it is null because nothing is written, as after `key:`. Manifests do not know that.
-    pub is_omitted: bool,
+    /// How a document has written a scalar, unless the writer of YAML would do the same.
+    pub written: Option<Written>,
     /// The value.
     pub kind: Kind,
 }
@@ -42,6 +43,8 @@ pub struct Entry {
     pub key: String,
     /// Position of the key.
     pub position: Position,
+    /// How a document has written the key, unless the writer of YAML would do the same.
+    pub style: Option<Style>,
     /// Value.
     pub node: Node,
 }

@@ -94,25 +94,6 @@ pub fn only_in_11(text: &str) -> Option<Kind> {
     kubectl_integer(sign, &digits.replace('_', "")).map(|integer| Kind::Number(integer.into()))
 }
 
-/// Whether YAML 1.1 sees a date in a plain scalar, or a number to the base 60 such as `12:30`.
-pub fn is_date_in_11(text: &str) -> bool {
-    let is_number = |part: &str| !part.is_empty() && is_digits(part);
-    let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, "0:"));
-    let lengths = date
-        .split('-')
-        .map(|part| is_number(part).then_some(part.len()));
-    let is_date = lengths.eq([4, 2, 2].map(Some))
-        && time
-            .split_once(':')
-            .is_some_and(|(hour, _)| is_number(hour.trim()));
-    let is_below_60 =
-        |part: &str| part.len() < 3 && is_number(part) && part.parse().is_ok_and(|n: u8| n < 60);
-    is_date
-        || text.split_once(':').is_some_and(|(first, rest)| {
-            is_number(first) && !first.starts_with('0') && rest.split(':').all(is_below_60)
-        })
-}
-
 fn core(text: &str) -> Result<Option<Kind>, NumberError> {
     let kind = match text {
         _ if is_null(text) => Kind::Null,

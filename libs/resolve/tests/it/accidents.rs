@@ -56,6 +56,7 @@ fn expect(old: &[(&str, &str)], new: &[(&str, &str)], expected: &str) {
 #[test]
 fn a_file_that_parsed_must_still_parse() {
     let (long, longer) = ("- a\n".repeat(100), "- a\n".repeat(500));
+    let commented = format!("// why\n[{}1]", "1,".repeat(100_000));
     for (path, old, new, expected) in [
         ("a.json", "{}", "{\n\"a\": \"sh", "grave cut off at line 2"),
         ("A.JSON", "\u{feff}{}\r\n", "{}{", "grave valid JSON"),
@@ -64,7 +65,36 @@ fn a_file_that_parsed_must_still_parse() {
         ("a.json", "{}", "\u{feff}[1e999]\r\n", ""),
         ("a.json", "{} // why", "[1,] // why", ""),
         ("a.json", "{} // why", "// why\n[1", "grave valid JSON"),
-        ("a.json", "{{ .x }}", "{{ .y", ""),
+        ("a.json", "{}", "{\n// why, not\n\"a\": 1 /* so */}", ""),
+        ("a.json", "{}", &commented, "slight grown"),
+        (
+            "a.json",
+            "{}",
+            "{\"a\": {{VAR}}, \"b\": ${B}, \"c\": $C}",
+            "",
+        ),
+        (
+            "a.json",
+            "{}",
+            "{\"a\": {{VAR}}, \"b\": ",
+            "grave valid JSON",
+        ),
+        (
+            "a.json",
+            "{\"a\": {{ .x }}}",
+            "{\"a\": {{ .y",
+            "grave valid JSON",
+        ),
+        ("a.json", "<a>", "<b", ""),
+        ("a.yaml", "a: 1", "a: 1\nurl: {{VAR_HOST}}/status", ""),
+        ("a.yaml", "a: 1", "{% if a %}\na: 1\n{% endif %}", ""),
+        (
+            "a.yaml",
+            "a: 1",
+            "url: {{VAR_HOST}}/status\nb: [",
+            "grave valid YAML",
+        ),
+        ("a.toml", "a = 1", "a = ${A}", ""),
         ("a.yml", "a: 1", "a: [1", "grave valid YAML"),
         ("a.yaml", "a: 1", "a: 1\n\tb: 2", "grave valid YAML"),
         ("a.yaml", "a: 1", "a: 1\n---\na: !Ref b\na: 3", ""),
@@ -178,13 +208,13 @@ fn served_certificates_say_when_they_expire() {
 }
 
 #[test]
-fn only_hold_denies_and_no_secret_key_is_named() {
+fn only_warn_lets_an_accident_pass_and_no_secret_key_is_named() {
     let sources = TestSources::default()
         .map("m", &[("a.json", b"{")])
         .secret("s", &[("hunter2.json", b"{")]);
     let [old, new] = ["{}", "{"].map(|text| survey(&[("a.json", text), ("hunter2.json", text)]));
     let accidents = find([&old, &new], now());
-    for (validation, counts) in [("{}", (0, 2)), ("{accidents: Hold}", (2, 0))] {
+    for (validation, counts) in [("{accidents: Warn}", (0, 2)), ("{}", (2, 0))] {
         let config = config(&format!(
             "{{filesFrom: [{{configMapRef: {{name: m}}}}, {{secretRef: {{name: s}}}}], validation: {validation}}}"
         ));

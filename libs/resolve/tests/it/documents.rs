@@ -165,15 +165,16 @@ fn provenance_tells_a_value_from_the_keys_below() {
 
 #[test]
 fn a_layer_chooses_how_its_keys_are_read() {
-    let sources = TestSources::default().map(
-        "m",
-        &[
-            ("spring.datasource.url", b"jdbc"),
-            ("hosts[1]", b"b"),
-            ("hosts[0]", b"a"),
-            ("f.properties", b"a.b=1\na[0]=2\na=3\n"),
-        ],
-    );
+    let sources = TestSources::default()
+        .map(
+            "m",
+            &[
+                ("spring.datasource.url", b"jdbc"),
+                ("hosts[1]", b"b"),
+                ("hosts[0]", b"a"),
+            ],
+        )
+        .map("p", &[("f.properties", b"a.b=1\na[0]=2\na=3\n")]);
     let value = |layer: &str| {
         merged(&sources, &format!("layers: [{{name: l, {layer}}}]"))
             .tree
@@ -189,7 +190,7 @@ fn a_layer_chooses_how_its_keys_are_read() {
     );
     assert_eq!(value("configMapRef: {name: m}")["hosts[1]"], json!("b"));
     assert_eq!(
-        value("keys: Literal, configMapRef: {name: m, key: f.properties}"),
+        value("keys: Literal, configMapRef: {name: p, key: f.properties}"),
         json!({"a.b": "1", "a[0]": "2", "a": "3"})
     );
     assert_eq!(
@@ -275,17 +276,20 @@ fn nulls_of_the_first_document_are_values() {
     );
     // A layer above matters only if it has values there.
     for (above, expected) in [
-        ("region: eu", document),
-        ("one: {batch: 1}", json!({"receivers": {"otlp": {}}})),
+        (
+            "region: eu",
+            json!({"receivers": {"otlp": {"http": null}}, "absent": null}),
+        ),
+        ("one: {absent: 1}", json!({"receivers": {"otlp": {}}})),
     ] {
         let above = format!("{{name: all, inline: {{{above}}}}}");
-        let one = layer("a", "/one", "collector.yaml");
+        let one = layer("a", "/one", "over.yaml");
         assert_eq!(value(&[above, one])["one"], expected);
     }
     assert_eq!(
         value(&[
             layer("a", "/one/x", "over.yaml"),
-            layer("b", "/one", "collector.yaml")
+            layer("b", "/one", "over.yaml")
         ])["one"],
         json!({"x": {"receivers": {"otlp": {"http": null}}, "absent": null}, "receivers": {"otlp": {}}})
     );

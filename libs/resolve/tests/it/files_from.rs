@@ -84,7 +84,7 @@ fn all_keys_become_files_and_secrets_stay_secret() {
         [
             ("a.yaml", 0o444, false, &b"{{ not: yaml"[..]),
             ("b.bin", 0o444, false, &[0, 255]),
-            ("token", 0o440, true, b"hunter2"),
+            ("token", 0o444, true, b"hunter2"),
         ]
     );
     let spec = "{files: [], filesFrom: [{configMapRef: {name: m}, mode: 493}, {secretRef: {name: x, optional: true}}]}";

@@ -232,7 +232,11 @@ fn docker_takes_names_with_dots() {
 #[test]
 fn off_becomes_no_string_silently() {
     let sources = with("v.yaml", "on: 'no'\nb: [off, n, 1_000]");
-    assert!(sources.warnings(&layer("v.yaml", "")).contains("in line 2"));
+    assert!(
+        sources
+            .warnings(&layer("v.yaml", ""))
+            .contains("/b: a word such as off")
+    );
     for (format, b) in [
         ("format: Yaml", json!(["off", "n", "1_000"])),
         ("format: Yaml11", json!([false, "n", 1000])),
@@ -242,33 +246,6 @@ fn off_becomes_no_string_silently() {
             json!({"on": "no", "b": b})
         );
         assert_eq!(sources.warnings(&layer("v.yaml", format)), "");
-    }
-}
-
-#[test]
-fn a_date_gets_no_quotes_silently() {
-    for (value, is_date) in [
-        ("2023-07-01", true),
-        ("2023-07-01T10:00:00Z", true),
-        ("2023-07-01 10:00:00", true),
-        ("12:30", true),
-        ("'2023-07-01'", false),
-        ("2023-07-01 is over", false),
-        ("8080:80", false),
-    ] {
-        let sources = with("v.yaml", &format!("a: [{value}]"));
-        for (format, warns) in [
-            ("", is_date),
-            ("format: Yaml11", is_date),
-            ("format: Yaml", false),
-        ] {
-            let warnings = sources.warnings(&layer("v.yaml", format));
-            assert_eq!(
-                warnings.contains("date or time in line 1"),
-                warns,
-                "{value}"
-            );
-        }
     }
 }
 

@@ -21,12 +21,6 @@ fn sources() -> TestSources {
 #[test]
 fn strings_take_the_type_that_they_override() {
     let base = "{debug: true, port: 1, zip-code: x}";
-    let warnings = sources().warnings(&spec(base, ""));
-    assert!(
-        warnings.starts_with("layer l, /debug: a string overrides a boolean"),
-        "{warnings}"
-    );
-    assert_eq!(warnings.lines().count(), 2);
     assert_eq!(sources().warnings(&spec(base, "types: Keep")), "");
     assert_eq!(
         sources().value(&spec(base, "types: Auto")),
@@ -43,10 +37,10 @@ fn strings_take_the_type_that_they_override() {
 fn strings_take_the_type_of_the_schema() {
     let schema = "validation: {schema: {$defs: {p: {type: integer}}, properties: {port: {$ref: '#/$defs/p'}, own: {type: integer}, \
                   debug: {anyOf: [{type: 'null'}, {type: boolean}]}, zip-code: {type: [integer, string]}}}}";
-    assert!(
-        sources().problems(&(spec("{}", "") + schema))[0]
-            .reason
-            .contains("`types: Auto`")
+    sources().assert_rejected(
+        &(spec("{own: '1'}", "") + schema),
+        ValidationFailed,
+        &["layer base, /own", "`types: Auto`"],
     );
     assert_eq!(
         sources().value(&(spec("{}", "types: Auto") + schema)),

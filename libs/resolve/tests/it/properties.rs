@@ -51,6 +51,7 @@ fn merged(target: &Value, patch: &Value) -> Value {
                 layers,
             },
             value => Tree::Leaf {
+                spelling: None,
                 value: value.clone().into(),
                 secret: false,
                 key,
@@ -275,6 +276,7 @@ fn flattened(value: &Value, key: &str, env: bool, leaves: &mut BTreeMap<String, 
 fn rendered(value: &Value, options: FormatOptions) -> Result<Vec<u8>, FormatError> {
     // A leaf keeps its nulls, which a patch would take for deletions.
     let tree = Tree::Leaf {
+        spelling: None,
         value: value.clone().into(),
         secret: false,
         key: KeyTraits::default(),

@@ -243,13 +243,13 @@ fn a_value_stays_secret_when_keys_below_it_go() {
              {{name: o, inline: {{a: {{b: null}}, db: {{host: h}}}}}}], files: [{{path: f, template: '{template}'}}]}}"
         );
         let file = sources.resolve(&spec).unwrap().files.remove("f").unwrap();
-        (String::from_utf8(file.bytes).unwrap(), file.mode)
+        (String::from_utf8(file.bytes).unwrap(), file.secret)
     };
-    assert_eq!(file("{{ a }}"), ("password".into(), 0o440));
-    assert_eq!(file("{{ db|first }}"), ("x".into(), 0o440));
+    assert_eq!(file("{{ a }}"), ("password".into(), true));
+    assert_eq!(file("{{ db|first }}"), ("x".into(), true));
     assert_eq!(
         file("{% if db %}{{ db.host }}{% endif %}"),
-        ("h".into(), 0o444)
+        ("h".into(), false)
     );
 }
 

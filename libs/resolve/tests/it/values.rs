@@ -56,10 +56,10 @@ fn the_extension_selects_the_syntax() {
 
 #[test]
 fn keys_become_strings_below_the_layers_pointer() {
-    let test_sources = TestSources::default().map("m", &[("port", b"80"), ("x.yaml", b"a: 1")]);
+    let test_sources = TestSources::default().map("m", &[("port", b"80"), ("x.txt", b"a: 1")]);
     assert_eq!(
         test_sources.value("layers: [{name: l, at: /a~1b/c, configMapRef: {name: m}}]"),
-        json!({"a/b": {"c": {"port": "80", "x.yaml": "a: 1"}}}),
+        json!({"a/b": {"c": {"port": "80", "x.txt": "a: 1"}}}),
     );
     let list = TestSources::default().map("m", &[("l.yaml", b"[1, 2]")]);
     assert_eq!(
@@ -111,13 +111,7 @@ fn files_with_secret_values_are_marked() {
         ]
     );
     for (path, file) in &bundle.files {
-        let expected = if path == "mode.json" {
-            0o600
-        } else if file.secret {
-            0o440
-        } else {
-            0o444
-        };
+        let expected = if path == "mode.json" { 0o600 } else { 0o444 };
         assert_eq!(file.mode, expected, "{path}");
         assert!(
             file.secret || !String::from_utf8_lossy(&file.bytes).contains("hunter2"),
@@ -140,7 +134,7 @@ fn provenance_names_winner_and_overridden() {
     assert_eq!(
         String::from_utf8(bundle.provenance).unwrap(),
         "{\"layers\":[\"base\",\"platform/base\",\"platform/more\",\"last\",\"after\"],\"leaves\":{\"/a\":[2,1,0],\
-         \"/b\":[1],\"/e\":[3],\"/o/n\":[4,3,0],\"/x\":[0]},\"deleted\":{\"/y\":[3,1]}}",
+         \"/b\":[1],\"/e\":[3],\"/o/n\":[4,3,0],\"/x\":[0]},\"deleted\":{\"/y\":[3,1]},\"mergeRules\":2}",
     );
 }
 

@@ -1,4 +1,4 @@
-//! The warning about a layer that takes a file as one string.
+//! The refusal of a layer that would take a file as one string.
 
 use crate::support::TestSources;
 
@@ -9,7 +9,7 @@ fn sources() -> TestSources {
 }
 
 #[test]
-fn a_file_as_one_string_gets_advice_on_key() {
+fn a_file_as_one_string_is_refused_with_advice_on_key() {
     for (key, text) in [
         ("a.yml", "a: hunter2"),
         ("a.JSON", r#"{"a":"hunter2"}"#),
@@ -21,19 +21,18 @@ fn a_file_as_one_string_gets_advice_on_key() {
         let sources = TestSources::default().map("m", &keys).secret("m", &keys);
         for field in ["configMapRef", "secretRef"] {
             let spec = LAYERS.replace("configMapRef", field);
-            let found = sources.warnings(&spec);
+            let found = sources.problem(&spec).to_string();
             assert!(
                 found.contains(&format!("`key: {key}` in {field}")),
                 "{found}"
             );
             assert!(!found.contains("hunter2"), "{found}");
-            assert_eq!(sources.value(&spec)[key], text);
         }
     }
 }
 
 #[test]
-fn a_string_that_is_meant_gets_no_warning() {
+fn a_string_that_is_meant_is_accepted() {
     for (file, is_meant) in [
         ("{path: a.yaml, from: /app.yaml}", false),
         ("{path: a.yaml, from: /app.yaml, format: Text}", true),
@@ -46,24 +45,11 @@ fn a_string_that_is_meant_gets_no_warning() {
     ] {
         let sources = sources().config("shop", "base", LAYERS);
         for layers in [LAYERS, "layers: [{name: r, configRef: {name: base}}]"] {
-            let found = sources.warnings(&format!("{layers}\nfiles: [{file}]"));
-            assert_eq!(found.is_empty(), is_meant, "{file}: {found}");
+            let found = sources.resolve(&format!("{layers}\nfiles: [{file}]"));
+            assert_eq!(found.is_ok(), is_meant, "{file}: {found:?}");
         }
     }
     for remedy in ["m, key: app.yaml}", "m}, keys: Literal"] {
         assert_eq!(sources().warnings(&LAYERS.replace("m}", remedy)), "");
-    }
-}
-
-#[test]
-fn a_missing_value_is_explained_by_the_string() {
-    for (rest, is_explained) in [
-        ("files: [{path: a, template: '{{ port }}'}]", true),
-        ("files: [{path: a.json, from: /port}]", true),
-        ("validation: {schema: {required: [port]}}", true),
-        ("files: [{path: /a.json}]", false),
-    ] {
-        let found = format!("{:?}", sources().problems(&format!("{LAYERS}\n{rest}")));
-        assert_eq!(found.contains("`key: app.yaml`"), is_explained, "{found}");
     }
 }

@@ -89,6 +89,8 @@ impl Admission<'_> {
         if let Some(kept) = keep_copies(&choices, &present, published) {
             present = sources.of_workload(self.namespace, &kept, &template.uses);
         }
+        let present =
+            sources.salted_for(self.namespace, present, (template.workload, head.as_ref()));
         let mut content = present.clone();
         if let Some((config, head)) = config.zip(head.as_mut()) {
             if let Some(state) = compat::proofs::with_places(head, [&template.id]) {

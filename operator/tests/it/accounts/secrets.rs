@@ -250,3 +250,39 @@ async fn the_old_pods_of_a_deploy_get_its_files_only_for_a_rotation() {
         assert_eq!(state.holds("web-1"), are_held, "{state:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_password_passes_a_null_that_kubectl_has_dropped() {
+    let story = immediate(json!({})).await;
+    let own = json!({"name": "own", "inline": {"a": 1}});
+    let add = |spec: &mut Value| spec["layers"].as_array_mut().unwrap().push(own);
+    story.shop.change("web", add).await;
+    let applied = json!({"spec": {"layers": [{"name": "own", "inline": {"a": 1, "pool": null}}]}});
+    let annotation = quorate_resolve::LAST_APPLIED;
+    story.shop.command(annotation, &applied.to_string()).await;
+    story
+        .shop
+        .shows("Ready", "/pool: `kubectl apply` has dropped");
+    rotate(&story, "hunter3", 2).await;
+    assert!(story.shop.published().contains("hunter3"));
+    story.shop.shows("Ready", "has dropped");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_hash_confirms_no_password_and_outlasts_its_secret() {
+    let story = immediate(json!({})).await;
+    let head = story.shop.head();
+    let mut guessed = head.bundle.clone();
+    assert_eq!(story.shop.status("web")["hash"], guessed.hash());
+    guessed.salt = None;
+    let status = story.shop.status("web").to_string();
+    assert!(!status.contains(&guessed.hash()[7..15]), "{status}");
+
+    let mut secret = story.shop.api.get(&format!("{SECRETS}/db")).unwrap();
+    story.shop.api.remove(&format!("{SECRETS}/db"));
+    secret["metadata"] = json!({"name": "db", "namespace": "shop", "uid": "another"});
+    story.shop.api.put(SECRETS, secret);
+    pass(30).await;
+    let after = story.shop.head();
+    assert_eq!((after.revision, after.hash), (head.revision, head.hash));
+}

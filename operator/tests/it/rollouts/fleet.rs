@@ -81,6 +81,7 @@ pub fn written(content: u8, version: usize) -> Bundle {
         bytes: vec![content; 1 + version],
     };
     Bundle {
+        salt: None,
         files: [("f".to_owned(), file)].into(),
         provenance: b"{}".to_vec(),
     }
@@ -370,6 +371,7 @@ impl Fleet {
         let inputs = self.inputs();
         let observed = self.head.as_ref().map_or(ObservedHead::Absent, |head| {
             ObservedHead::Owned(PublishedHead {
+                rules: quorate_resolve::compat::MergeRules::default(),
                 version: version("head"),
                 head: Head {
                     bundle: Bundle::default(),

@@ -124,6 +124,7 @@ pub fn with_text(revision: i64, text: &str) -> Head {
         bytes: text.into(),
     };
     let bundle = Bundle {
+        salt: None,
         files: [("f".to_owned(), file)].into(),
         provenance: b"{}".to_vec(),
     };

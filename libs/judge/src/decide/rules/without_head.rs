@@ -18,7 +18,7 @@ pub(super) fn action(context: &DecisionInput<'_>) -> Action {
     let DecisionInput { spec, desired, .. } = context;
     // Transition rules and accidents need published files to compare with.
     let needs_candidate = rollout_of(spec).strategy != Strategy::Immediate
-        || spec.holds_accidents()
+        || (spec.holds_accidents() && quorate_resolve::accidents::are_possible(spec))
         || !quorate_resolve::change::transitions(spec).is_empty();
     match (desired, last_running(context)) {
         (Ok(desired), Some((revision, entry)))

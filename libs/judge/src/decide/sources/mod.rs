@@ -123,9 +123,11 @@ impl<'a> Comparison<'a> {
             };
             view.files(source)
         });
-        Bundle {
+        let mut bundle = Bundle {
             files: files.collect(),
-            provenance: Vec::new(),
-        }
+            ..Bundle::default()
+        };
+        self.content.salting.apply(&mut bundle);
+        bundle
     }
 }

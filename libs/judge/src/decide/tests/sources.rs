@@ -27,6 +27,7 @@ fn content(words: &str) -> Content {
             })
         });
     let bundle = Bundle {
+        salt: None,
         files: files.collect(),
         provenance: Vec::new(),
     };

@@ -240,6 +240,8 @@ struct PinnedSources<'a> {
     /// Whether the sources had this content before the pin. This counts only when the pin is first
     /// seen.
     predate_pin: bool,
+    /// Whether another digest only means that other merge rules have rendered the same sources.
+    are_only_rendered_anew: bool,
     are_published: bool,
 }
 
@@ -258,6 +260,9 @@ impl PinnedSources<'_> {
         );
         let known = previous.and_then(|account| account.pin.as_deref());
         let sources = match known.filter(|known| known.revision == revision) {
+            Some(known) if self.are_only_rendered_anew && !known.holds_change => {
+                Some(digest.clone())
+            }
             Some(known) => known.sources.clone(),
             None => self.predate_pin.then(|| digest.clone()),
         };

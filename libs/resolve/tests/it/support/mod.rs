@@ -42,6 +42,27 @@ pub fn reference(kind: SourceKind, namespace: &str, name: &str) -> SourceRef {
 #[derive(Default, Clone)]
 pub struct TestSources(pub Sources);
 
+/// A config whose layers read these documents of one ConfigMap in order. Each has a key, a text,
+/// and further fields of its layer. A key that begins with `secret.` is in a Secret.
+pub fn stack(documents: &[(&str, &str, &str)], rest: &str) -> (TestSources, String) {
+    let keys: Vec<_> = (documents.iter())
+        .map(|(key, text, _)| (*key, text.as_bytes()))
+        .collect();
+    let layers = documents.iter().enumerate().map(|(n, (key, _, fields))| {
+        let field = if key.starts_with("secret") {
+            "secretRef"
+        } else {
+            "configMapRef"
+        };
+        format!("{{name: l{n}, {field}: {{name: all, key: {key}}}, {fields}}}")
+    });
+    let layers = layers.collect::<Vec<_>>().join(", ");
+    let sources = TestSources::default()
+        .map("all", &keys)
+        .secret("all", &keys);
+    (sources, format!("{{layers: [{layers}], {rest}}}"))
+}
+
 impl TestSources {
     pub fn keys(mut self, kind: SourceKind, name: &str, keys: &[(&str, &[u8])]) -> Self {
         let keys: BTreeMap<_, _> = keys

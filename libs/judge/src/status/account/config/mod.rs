@@ -289,6 +289,8 @@ impl Facts<'_> {
                 .or(self.written.hash())
                 .unwrap_or(&self.written.inputs),
             predate_pin: is_listed || self.withdrawn_revision().is_some(),
+            are_only_rendered_anew: self.snapshot.has_old_rules()
+                && self.snapshot.is_described_by(self.config, |_| true),
             are_published: self.is_published(),
         };
         sources.effect(self.config, self.previous)

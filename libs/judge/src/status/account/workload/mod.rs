@@ -163,6 +163,7 @@ impl Facts<'_> {
             digest: self.findings.behind_pin.as_deref()?,
             predate_pin: writes
                 .all(|write| pinned_at.is_none_or(|pinned_at| write.at <= pinned_at)),
+            are_only_rendered_anew: false,
             are_published: self.lacking().next().is_none(),
         };
         sources.effect(self.config, self.previous)

@@ -5,11 +5,16 @@
 //! Properties documents have no tree: `a` and `a.b` are two keys. An object may therefore have an
 //! own value beside its members.
 
-use std::{borrow::Cow, ops::BitOrAssign};
+mod key;
+mod spelling;
+
+use std::borrow::Cow;
 
 use indexmap::{IndexMap, map::Entry};
 
-use crate::{pointer, value::Value};
+use crate::{pointer, value::Value, yaml::Spelling};
+
+pub use key::{Dots, KeyTraits};
 
 /// Layers by index, newest first: the winner, then those it overrode. Indexes follow the order of
 /// precedence, so the list is descending.
@@ -34,6 +39,8 @@ pub enum Tree {
     Leaf {
         /// The value.
         value: Value,
+        /// How a YAML document has written the value.
+        spelling: Option<Box<Spelling>>,
         /// Whether the value came from a Secret.
         secret: bool,
         /// The traits of the key that leads here.
@@ -48,27 +55,6 @@ pub enum Tree {
         /// Whether the key that leads here is [secret](KeyTraits::is_secret).
         has_secret_key: bool,
     },
-}
-
-/// The traits of a key, by its documents. They stay if a later layer overrides the value.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct KeyTraits {
-    /// A document with flat keys has it, so a value and keys below it can stand side by side.
-    pub is_flat: bool,
-    /// An .env document has it, so it is the name of a variable.
-    pub is_variable: bool,
-    /// Only documents in Secrets have it, so it is as secret as a value.
-    pub is_secret: bool,
-    /// The syntax whose quotes or references the value still has. An override ends this trait.
-    pub verbatim: Option<crate::Syntax>,
-}
-
-impl BitOrAssign for KeyTraits {
-    fn bitor_assign(&mut self, other: Self) {
-        self.is_flat |= other.is_flat;
-        self.is_variable |= other.is_variable;
-        self.is_secret &= other.is_secret;
-    }
 }
 
 /// The layer that a patch comes from.
@@ -136,6 +122,7 @@ impl Tree {
             }
             value => Self::Leaf {
                 value,
+                spelling: None,
                 secret: origin.secret,
                 key: origin.key(),
                 layers,
@@ -165,6 +152,31 @@ impl Tree {
         }
     }
 
+    /// Changes the traits of the key that leads here.
+    pub(crate) fn change_key(&mut self, change: impl FnOnce(&mut KeyTraits)) {
+        if let Self::Object { key, .. } | Self::Leaf { key, .. } = self {
+            change(key);
+        }
+    }
+
+    /// Marks the dots in all keys as parts of their names.
+    pub(crate) fn mark_literal(&mut self) {
+        if let Self::Object { members, .. } = self {
+            for member in members.values_mut() {
+                member.change_key(|key| key.dots = Dots::Literal);
+                member.mark_literal();
+            }
+        }
+    }
+
+    /// Returns the part that these keys lead to, even a deleted one.
+    pub(crate) fn part_mut(&mut self, path: &[String]) -> Option<&mut Self> {
+        path.iter().try_fold(self, |part, name| match part {
+            Self::Object { members, .. } => members.get_mut(name),
+            _ => None,
+        })
+    }
+
     /// Returns the leaf that a pointer's tokens lead to or into, and the tokens that are left.
     pub(crate) fn leaf_mut<'p>(
         &mut self,
@@ -186,7 +198,10 @@ impl Tree {
     /// Moves the patch below `tokens`.
     #[must_use]
     pub fn nested_at(self, tokens: &[String], layer: u16) -> Self {
-        let key = self.key();
+        let key = KeyTraits {
+            is_step: true,
+            ..self.key()
+        };
         tokens.iter().rev().fold(self, |inner, token| {
             Self::object(
                 IndexMap::from([(token.clone(), inner)]),
@@ -205,6 +220,7 @@ impl Tree {
     }
 
     fn shift_layers(&mut self, offset: u16) {
+        self.change_key(|key| key.is_step = false);
         let (Self::Object { layers, .. }
         | Self::Leaf { layers, .. }
         | Self::Deleted { layers, .. }) = self;
@@ -282,6 +298,7 @@ impl Tree {
             }
             Self::Object { key, .. } | Self::Leaf { key, .. } => {
                 *key |= older_key;
+                key.style = older_key.style.or(key.style);
                 newer.settle(&overridden);
             }
         }
@@ -411,6 +428,7 @@ impl Tree {
             (
                 Self::Leaf {
                     value,
+                    spelling,
                     secret,
                     layers,
                     ..
@@ -418,6 +436,7 @@ impl Tree {
                 Some(_),
             ) => Some(Cow::Owned(Self::Leaf {
                 value: value.at(tokens)?.clone(),
+                spelling: (spelling.as_ref()).map(|all| Box::new(all.at(tokens).clone())),
                 secret: *secret,
                 key: KeyTraits::default(),
                 layers: layers.clone(),
@@ -495,11 +514,11 @@ impl Tree {
     }
 
     /// Whether keys can stand below this value in a flat document.
-    fn is_scalar(&self) -> bool {
+    pub(crate) fn is_scalar(&self) -> bool {
         matches!(self, Self::Leaf { value, .. } if value.is_scalar() && *value != Value::Null)
     }
 
-    fn is_object(&self) -> bool {
+    pub(crate) fn is_object(&self) -> bool {
         matches!(self, Self::Object { .. })
     }
 
