@@ -53,6 +53,15 @@ async fn check_names_each_fault_of_an_installation() {
             .unwrap();
     }
     plugin(&env, "check").says(0, "sooner with injection.minNodeVersion=1.36");
+    let pod = json!({"containers": [{"name": "db", "image": "db"}],
+        "volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]});
+    let metadata = json!({"labels": {"app": "db"}, "annotations": {"quorate.io/config": "db"}});
+    let db = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "db"},
+        "spec": {"replicas": 0, "selector": {"matchLabels": {"app": "db"}},
+            "template": {"metadata": metadata, "spec": pod}}});
+    env.apply(&db.to_string());
+    plugin(&env, "check").says(0, &format!("deployment.apps/db -n {}", env.namespace));
+    kubectl(&env, "delete deployment db").ok();
     // No kubelet runs here, so the trial pod never starts.
     plugin(&env, "check --trial-pod --timeout 1s").says(3, "has not started within 1s");
     assert_eq!(kubectl(&env, "get pods -o name").ok(), "");

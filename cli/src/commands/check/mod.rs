@@ -4,6 +4,8 @@
 mod admission;
 mod clocks;
 mod crds;
+mod fs_group;
+mod merge_rules;
 mod protection;
 mod replicas;
 pub(super) mod rights;
@@ -146,6 +148,10 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: CheckArgs) -> Res
     if let Ok(Some(sidecar)) = &probe.sidecar {
         report.add("pod-start", startup::check(cluster, sidecar).await);
     }
+    for checked in Box::pin(merge_rules::check(cluster)).await {
+        report.add("merge-rules", checked);
+    }
+    report.add("fs-group", Box::pin(fs_group::check(cluster)).await);
     report.add("your-clock", Ok(clock.finding()));
     report.add("node-clocks", clocks::of_nodes(cluster).await);
     if options.trial_pod {
@@ -166,6 +172,20 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: CheckArgs) -> Res
     } else {
         Exit::Ok
     })
+}
+
+/// Lists in all namespaces, or in the user's own if that is forbidden. Also says which it was.
+async fn everywhere<T>(
+    cluster: &Cluster,
+    in_all: impl Future<Output = std::result::Result<T, ApiError>>,
+    in_own: impl Future<Output = std::result::Result<T, ApiError>>,
+) -> std::result::Result<(T, String), ApiError> {
+    match in_all.await {
+        Err(error) if error.code() == Some(403) => {
+            Ok((in_own.await?, format!("in {}", cluster.namespace)))
+        }
+        listed => Ok((listed?, "in any namespace".to_owned())),
+    }
 }
 
 async fn kubernetes(cluster: &Cluster) -> Checked {
