@@ -203,7 +203,7 @@ impl Subject<'_> {
             && managers.any(is_own)
             && !config
                 .annotations()
-                .contains_key("kubectl.kubernetes.io/last-applied-configuration")
+                .contains_key(quorate_resolve::LAST_APPLIED)
     }
 
     fn manifest(&self, uid: &str, spec: &Value) -> Value {

@@ -141,7 +141,7 @@ pub fn is_generated(config: &DistributedConfig) -> bool {
         config.name_any() == workload.reference().config_name()
             && (config.owner_references().iter()).any(|owner| owner.name == workload.name)
             // Who applies a file of their own over it has made it theirs.
-            && !config.annotations().contains_key("kubectl.kubernetes.io/last-applied-configuration")
+            && !config.annotations().contains_key(quorate_resolve::LAST_APPLIED)
     })
 }
 

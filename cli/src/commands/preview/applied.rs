@@ -5,7 +5,7 @@ use std::sync::Arc;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{Api, ApiResource, DynamicObject};
 use quorate_crds::DistributedConfig;
-use quorate_resolve::{SourceKind, SourceRef, Sources, files_from::Labelled};
+use quorate_resolve::{LAST_APPLIED, SourceKind, SourceRef, Sources, files_from::Labelled};
 use serde_json::{Map, Value, json};
 
 use crate::{
@@ -14,8 +14,6 @@ use crate::{
     manifest::objects::{Manifests, Object},
     values::listing::unless_forbidden,
 };
-
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// The beginnings of the names of the field managers that deploy manifests.
 const DEPLOY_TOOLS: [&str; 3] = ["helm", "argocd", "kustomize-controller"];
