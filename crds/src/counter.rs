@@ -135,7 +135,7 @@ pub struct DistributedCounterStatus {
     plural = "counterkeybuckets",
     namespaced,
     derive = "PartialEq",
-    doc = "CounterKeyBucket holds idempotency keys of a DistributedCounter, which owns up to 4096 of them. Its name is the counter's uid, a '.', and the first three digits of the keys' hashes. Clients create and change it. If it is deleted, a repeated operation counts twice.",
+    doc = "CounterKeyBucket holds idempotency keys of a DistributedCounter, which owns up to 4096 of them. Its name is the counter's uid, a '.', and the first three digits of the keys' hashes. Clients create and change it. If it is deleted, a repeated operation counts twice. One that is named COUNTER.used has no keys and outlives its counter, so that a new counter of that name waits until it is resumed.",
     printcolumn = r#"{"name":"Counter","type":"string","jsonPath":".spec.counter"}"#,
     printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#
 )]

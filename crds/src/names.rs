@@ -24,6 +24,19 @@ pub const LABEL_CONFIG: &str = "quorate.io/config";
 pub const LABEL_QUEUE: &str = "quorate.io/queue";
 /// Annotation on a counter or a queue: its own uid. A restored object has another one.
 pub const RECORDED_UID: &str = "quorate.io/uid";
+/// Annotations on a counter or a queue that has been used. The first says so, and the others keep
+/// Helm, Argo CD and Flux from deleting it.
+pub const IN_USE: [(&str, &str); 5] = [
+    ("quorate.io/used", "true"),
+    ("helm.sh/resource-policy", "keep"),
+    (
+        "argocd.argoproj.io/sync-options",
+        "Prune=false,Delete=false",
+    ),
+    // Otherwise an Application stays out of sync for as long as it leaves the object behind.
+    ("argocd.argoproj.io/compare-options", "IgnoreExtraneous"),
+    ("kustomize.toolkit.fluxcd.io/prune", "disabled"),
+];
 /// Label with the role of a Secret: [`KIND_HEAD`], [`KIND_CANDIDATE`] or [`KIND_REVISION`].
 pub const LABEL_KIND: &str = "quorate.io/kind";
 /// Value of [`LABEL_KIND`] on the head.

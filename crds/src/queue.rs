@@ -54,11 +54,12 @@ pub struct DistributedQueueSpec {
     #[serde(default = "thirty_seconds")]
     pub visibility_timeout: Span,
 
-    /// The maximum number of deliveries of a message; 5 by default. After its last attempt expires
-    /// or is released, it becomes a dead letter.
-    #[serde(default = "five")]
-    #[schemars(with = "i32", range(min = 1, max = 1000))]
-    pub max_attempts: u32,
+    /// The maximum number of deliveries of a message, after which it becomes a dead letter. Without
+    /// it, a message that fails is retried for an hour, and at least five times. Only five of its
+    /// deliveries may then expire, or be released without a delay.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<i32>", range(min = 1, max = 1000))]
+    pub max_attempts: Option<u32>,
 
     /// The maximum number of messages that are ready or claimed; 1000 by default. A full queue
     /// rejects more. The limit is soft: concurrent senders may exceed it.
@@ -83,8 +84,9 @@ pub struct DistributedQueueSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_dead: Option<Span>,
 
-    /// Delays the redelivery of a released message, unless its consumer chooses a delay. Without
-    /// it, the message is redelivered at once, and a short failure can use up all its attempts.
+    /// Delays the redelivery of a released message, unless its consumer chooses a delay. By
+    /// default, the delay begins at 2s. A queue with maxAttempts has no default, and redelivers at
+    /// once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backoff: Option<QueueBackoff>,
 }
@@ -118,6 +120,19 @@ pub struct QueueDelay {
     pub until: Option<Time>,
 }
 
+/// The delays after a message's failed attempts.
+#[derive(JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct QueueRetries {
+    /// The number of delays.
+    #[schemars(range(min = 0))]
+    pub count: i64,
+
+    /// Their sum in seconds.
+    #[schemars(range(min = 0))]
+    pub seconds: i64,
+}
+
 const fn thirty_seconds() -> Span {
     Span::of_seconds(30)
 }
@@ -130,10 +145,6 @@ const fn default_max_bytes() -> i64 {
     128 << 20
 }
 
-const fn five() -> u32 {
-    5
-}
-
 const fn one_thousand() -> u32 {
     1000
 }
@@ -142,7 +153,7 @@ impl Default for DistributedQueueSpec {
     fn default() -> Self {
         Self {
             visibility_timeout: thirty_seconds(),
-            max_attempts: five(),
+            max_attempts: None,
             max_length: one_thousand(),
             max_bytes: default_max_bytes(),
             keep_acknowledged: one_hour(),
@@ -361,6 +372,11 @@ pub struct QueueItemStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub given_back: Option<i64>,
+
+    /// The attempts that have failed and were followed by a delay, since the message was sent or
+    /// redriven.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retries: Option<QueueRetries>,
 
     /// The receipt of the current attempt: its number, a '-' and a random id.
     #[serde(default, skip_serializing_if = "Option::is_none")]

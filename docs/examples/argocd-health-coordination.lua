@@ -22,7 +22,7 @@ if is_local and recorded ~= nil and recorded ~= obj.metadata.uid then
   local command = obj.kind == "DistributedQueue" and "queue" or "counter"
   return {
     status = "Degraded",
-    message = "restored or copied, so it rejects operations until `kubectl quorate " .. command ..
+    message = "restored or created again, so it rejects operations until `kubectl quorate " .. command ..
       " resume " .. obj.metadata.name .. " NUMBER`",
   }
 end

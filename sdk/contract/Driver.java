@@ -80,7 +80,18 @@ final class Driver {
       case "send" -> say("result", named.send(new byte[] {-1, 0}).id());
       case "submit" -> say("result", named.send("once").duplicate());
       case "schedule" -> say("result", queue.after(Duration.ofHours(1)).send("scheduled").id());
-      case "consume" -> queue.work(value.equals("slow") ? Driver::toil : Driver::handle);
+      case "outlast" -> {
+        try (HeldLock lock = lock(name, "shared").detached().acquire()) {
+          toil(lock);
+        }
+      }
+      case "consume" -> {
+        switch (value) {
+          case "slow" -> queue.work(Driver::toil);
+          case "quiet" -> queue.work(Driver::returnWhenInterrupted);
+          default -> queue.work(Driver::handle);
+        }
+      }
       case "limited" -> queue.work(Duration.ofSeconds(1), Driver::toil);
       case "watch", "follow" -> {
         CLIENT.watch(name, task.equals("watch") ? Driver::show : Driver::take);
@@ -109,6 +120,14 @@ final class Driver {
       }
     } finally {
       say("stopped");
+    }
+  }
+
+  private static void returnWhenInterrupted(Held held) {
+    try {
+      toil(held);
+    } catch (InterruptedException e) {
+      say("interrupted");
     }
   }
 

@@ -67,7 +67,7 @@ final class Scenes {
     String[] words = service.split(":");
     LockProvider provider =
         words.length == 1
-            ? new QuorateLockProvider(CLIENT)
+            ? QuorateLockProvider.withoutScope(CLIENT)
             : new QuorateLockProvider(CLIENT, words[0]);
     String job = words[words.length - 1];
     return provider.lock(

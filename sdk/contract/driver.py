@@ -16,6 +16,8 @@ import quorate
 
 WORKERS, ROUNDS = 3, 2
 STALL = 20
+# With these values, work never looks at its grant.
+UNCHECKED = ("unchecked", "heedless")
 MODEL, TASK, NAME, VALUE = [*sys.argv[1:], ""][:4]
 PERMITS = 2 if VALUE == "permits" else None
 QUORUM = "world" if VALUE == "world" else None
@@ -55,7 +57,7 @@ def toil(grant: quorate.Grant) -> None:
         if VALUE == "forking" and os.fork():
             os.wait()
         while not stop.is_set():
-            if MODEL == "thread":
+            if MODEL == "thread" and VALUE not in UNCHECKED:
                 grant.sleep(0.2)
             else:
                 with suppress(Exception):
@@ -116,9 +118,12 @@ def perform() -> None:
             ) as lock:
                 toil(lock)
         case "once":
-            with client.lock(NAME, wait=0, min_hold=3600):
+            with client.lock(NAME, min_hold=3600):
                 pass
             say("result", "ran")
+        case "outlast":
+            with client.lock(NAME, shared=True, interrupt=False):
+                await_file()
         case "serve":
             with client.lock(NAME, ttl=3600):
                 await_file()
@@ -173,6 +178,11 @@ async def handle_async(message: quorate.Message) -> None:
     handle(message)
 
 
+async def return_when_cancelled(message: quorate.Message) -> None:
+    with suppress(asyncio.CancelledError):
+        await toil_async(message)
+
+
 async def nest_async(modes: list[str]) -> None:
     if not modes:
         say("result", "nested")
@@ -198,9 +208,12 @@ async def perform_async() -> None:
             ) as lock:
                 await toil_async(lock)
         case "once":
-            async with aio.lock(NAME, wait=0, min_hold=3600):
+            async with aio.lock(NAME, min_hold=3600):
                 pass
             say("result", "ran")
+        case "outlast":
+            async with aio.lock(NAME, shared=True):
+                await_file()
         case "serve":
             async with aio.lock(NAME, ttl=3600):
                 await_file()
@@ -218,7 +231,8 @@ async def perform_async() -> None:
         case "schedule":
             say("result", await aio.queue(NAME).send("scheduled", delay=3600))
         case "consume":
-            await aio.queue(NAME).work(toil_async if VALUE == "slow" else handle_async)
+            handlers = {"slow": toil_async, "quiet": return_when_cancelled, "plain": handle}
+            await aio.queue(NAME).work(handlers.get(VALUE, handle_async))
         case "limited":
             await aio.queue(NAME).work(toil_async, timeout=1)
         case "follow":

@@ -74,7 +74,11 @@ class Faults(Case):
             return holder
 
         losing = [contested(sidecars[fault], kind, fault) for fault in sidecars for kind in KINDS]
-        control = contested(sidecars["stopped"], "lock-main", "control", "lead", "heedless")
+        losing.append(contested(sidecars["stopped"], "lock-thread", "web", "lead", "unchecked"))
+        controls = [
+            contested(sidecars["stopped"], f"lock-{model}", "control", "lead", "heedless")
+            for model in ("main", "thread")
+        ]
         suspended = contested(healthy, "lock-go", "suspended", "hold")
         paused = contested(healthy, "lock-java", "suspended", "hold")
         parent = contested(healthy, "lock-main", "killed-parent", "hold", "forking")
@@ -87,7 +91,7 @@ class Faults(Case):
         lasting.append(self.hold(healthy, "lock-asyncio", "blocked", "lead", "blocking"))
         lasting.append(self.hold(healthy, "lock-go", "cancelled", "wind-down"))
         lasting[-1].program.process.terminate()
-        for holder in (*losing, control, suspended, paused, parent):
+        for holder in (*losing, *controls, suspended, paused, parent):
             self.assertFalse(steps[holder.name].done(), (steps[holder.name], holder))
         losing += [contested(healthy, kind, "slow") for kind in TIME_LIMITED]
 
@@ -105,9 +109,11 @@ class Faults(Case):
         refusals = pool.map(lambda holder: holder.succeed(other, 17), lasting)
         pool.shutdown()
 
-        # The control works on beside its successor. So would any other holder, in that time.
-        control.program.expect(WORK, control.steps() + 5)
-        self.assertGreater(control.steps(), steps[control.name].result())
+        # A control works on beside its successor. So would any other holder, in that time.
+        for control in controls:
+            control.program.expect(WORK, control.steps() + 5)
+            self.assertGreater(control.steps(), steps[control.name].result())
+            control.program.expect(".*work has not stopped")
         for holder in losing:
             with self.subTest(holder.name):
                 self.assertEqual(holder.steps(), steps[holder.name].result(), holder)
@@ -132,7 +138,7 @@ class Faults(Case):
         self.lead_again(other, [holder for holder in leaders if "killed" not in holder.name])
 
     def lead_again(self, successor: Sidecar, leaders: list[Holder]) -> None:
-        self.assertEqual(len(leaders), 2 * len(MODELS))
+        self.assertEqual(len(leaders), 2 * len(MODELS) + 1)
         for leader in leaders:
             successor.call("DELETE", f"locks/{leader.name}/{leader.lease}")
         for leader in leaders:

@@ -31,7 +31,7 @@ import net.javacrumbs.shedlock.core.*;
 
 public class Switch {
   public static void main(String[] arguments) {
-    LockProvider old = new QuorateLockProvider(new QuorateClient());
+    LockProvider old = QuorateLockProvider.withoutScope(new QuorateClient());
     LockProvider scoped = new QuorateLockProvider(new QuorateClient(), "shop");
     var providers = Map.of("old", old, "both", both(old, scoped), "scoped", scoped);
     var times = new LockConfiguration(Instant.now(), "switch", Duration.ofHours(1), Duration.ZERO);
@@ -83,6 +83,12 @@ class Java(Case):
             self.assertIn("lease", self.pod.call("POST", f"locks/{name}", ttl=600))
         program = self.scene("periods", "1", "unscoped", "shop:scoped", "scoped", "shop:unscoped")
         self.assertEqual(program.expect("result"), ["[false, false, true, true]"])
+
+    def test_a_provider_without_a_scope_does_not_compile(self) -> None:
+        source = FOLDER / "Unscoped.java"
+        call = "new io.quorate.client.QuorateLockProvider(new io.quorate.client.QuorateClient())"
+        source.write_text(f"class Unscoped {{ Object provider = {call}; }}")
+        self.start(self.pod.url, *java(source, shedlock=True)).expect(".*no suitable constructor")
 
     def test_a_blank_scope_is_refused(self) -> None:
         self.scene("periods", "1", " :job").expect(".*scope of a lock provider must not be blank")

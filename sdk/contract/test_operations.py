@@ -50,6 +50,66 @@ class Operations(Case):
         for program in programs:
             self.assertEqual(program.expect("error"), ["gone"])
 
+    @needs_cluster
+    def test_work_that_outlasts_its_lock_is_logged(self) -> None:
+        programs = self.drive_all(self.url, "outlast", "outlasted", str(FOLDER / "never"))
+        stopping = self.drive_all(self.url, "hold", "outlasted", "shared")
+        for program in programs + stopping:
+            program.expect("began")
+        kubectl("delete", "lease", "outlasted")
+        for program in programs:
+            program.expect(".*work has not stopped")
+        for program in stopping:
+            self.assertEqual(program.said(".*work has not stopped"), [], program)
+
+    def test_work_that_is_cut_off_is_not_acknowledged(self) -> None:
+        apply("Queue", "cut-off", visibilityTimeout="1h")
+        # Each of these handlers returns as if it had finished when it is told to stop.
+        models = ("asyncio", "go", "java")
+        workers = [self.drive(self.url, model, "consume", "cut-off", "quiet") for model in models]
+        workers.append(self.drive(self.url, "go", "finish", "cut-off"))
+        for _ in workers:
+            self.pod.call("POST", "queues/cut-off/messages", payload="job")
+        for worker in workers:
+            worker.expect("began")
+        for worker in workers:
+            worker.process.terminate()
+        for worker in workers:
+            self.assertEqual(worker.wait(), 0, worker)
+        self.assertEqual(self.states("cut-off"), ["Ready"] * len(models))
+
+    def test_an_asyncio_worker_takes_a_plain_function(self) -> None:
+        apply("Queue", "plain")
+        self.pod.call("POST", "queues/plain/messages", payload="job")
+        worker = self.drive(self.url, "asyncio", "consume", "plain", "plain")
+        until(lambda: not self.states("plain"), worker)
+        self.assertEqual(worker.said("message"), [f"1 {b'job'.hex()}"])
+
+    def test_the_name_of_a_dead_letter_is_refused(self) -> None:
+        apply("Queue", "named", maxAttempts=1)
+        self.pod.call("POST", "queues/named/messages", payload="job", name="order-7-paid")
+        message = self.pod.call("POST", "queues/named/receive", wait=DEADLINE)["messages"][0]
+        self.pod.call("POST", f"queues/named/{message['receipt']}/release", delay=0)
+        for program in self.drive_all(self.url, "send", "named", "order-7-paid"):
+            self.assertEqual(program.expect("result|error"), ["dead-letter"], program)
+            program.expect(".*queue redrive")
+
+    def test_a_default_queue_has_more_than_five_attempts(self) -> None:
+        queues = {model: f"patient-{model}" for model in MODELS}
+        apply("Queue", *queues.values())
+
+        def fail_four_times(queue: str) -> None:
+            self.pod.call("POST", f"queues/{queue}/messages", payload="early")
+            for _ in range(4):
+                got = self.pod.call("POST", f"queues/{queue}/receive", wait=DEADLINE)["messages"][0]
+                self.pod.call("POST", f"queues/{queue}/{got['receipt']}/release", delay=0)
+
+        for model, queue in queues.items():
+            fail_four_times(queue)
+            self.drive(self.url, model, "consume", queue)
+        expected = [{"early": 2}] * len(queues)
+        until(lambda: list(map(self.delays, queues.values())) == expected, "the sixth attempts")
+
     def test_shutdown_gives_everything_back(self) -> None:
         apply("Queue", "shutdown", visibilityTimeout="1h", backoff={"initial": "1h"}, maxAttempts=1)
         for model in MODELS:

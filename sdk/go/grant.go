@@ -114,10 +114,26 @@ func (g *grant) run(ctx context.Context, work func(context.Context) error) (loss
 			lose(errOvertime)
 		}).Stop()
 	}
-	go func() { lose(g.keep(renewing)) }()
+	ended := make(chan struct{})
+	defer close(ended)
+	go func() {
+		lose(g.keep(renewing))
+		g.awaitWork(ended, context.Cause(renewing))
+	}()
 	err = work(&checkedContext{working, check})
 	check()
 	return context.Cause(renewing), err
+}
+
+// awaitWork reports work that still runs when its time for stopping is over.
+func (g *grant) awaitWork(ended <-chan struct{}, loss error) {
+	expiry := time.NewTimer(min(g.left(), 0) + g.grace())
+	defer expiry.Stop()
+	select {
+	case <-ended:
+	case <-expiry.C:
+		slog.Error("quorate: work has not stopped, and another may do it too", "error", loss)
+	}
 }
 
 // giveBack returns after the first attempt to release the grant. A sidecar that is restarting does

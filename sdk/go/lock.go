@@ -35,7 +35,9 @@ type LockOption func(*claim)
 func TTL(ttl time.Duration) LockOption { return func(c *claim) { c.ttl = ttl } }
 
 // Wait limits the wait for a lock, which then fails with [ErrBusy]. Zero tries once.
-func Wait(wait time.Duration) LockOption { return func(c *claim) { c.wait = wait } }
+func Wait(wait time.Duration) LockOption {
+	return func(c *claim) { c.wait, c.hasWait = wait, true }
+}
 
 // Shared holds the lock together with other shared holders.
 func Shared() LockOption { return func(c *claim) { c.request.body["mode"] = "shared" } }
@@ -46,9 +48,10 @@ func Permits(of int) LockOption {
 }
 
 // MinHold keeps an exclusive lock taken for this time after its grant, even if the work ends sooner
-// or the process dies. With Wait(0), a job on several replicas runs once in this time.
+// or the process dies. Without [Wait], [Client.WithLock] then tries once, so that a job on several
+// replicas runs once in this time.
 func MinHold(hold time.Duration) LockOption {
-	return func(c *claim) { c.request.body["minHold"] = hold.Seconds() }
+	return func(c *claim) { c.request.body["minHold"], c.hasMinHold = hold.Seconds(), hold > 0 }
 }
 
 // ClusterQuorum takes the lock of all clusters of this ClusterQuorum, and not that of the pod's.
@@ -59,7 +62,11 @@ func ClusterQuorum(name string) LockOption {
 // WithLock waits for a lock, runs work, and releases the lock when work has returned. It returns
 // the error of work, joined with [ErrLost] if the lock ended first.
 func (c *Client) WithLock(ctx context.Context, name string, work Work, options ...LockOption) error {
-	loss, err := c.claim(name, options).run(ctx, work)
+	job := c.claim(name, options)
+	if job.hasMinHold && !job.hasWait {
+		job.wait = 0
+	}
+	loss, err := job.run(ctx, work)
 	if loss != nil && !errors.Is(err, loss) {
 		return errors.Join(loss, err)
 	}
@@ -86,6 +93,8 @@ type claim struct {
 	ttl, wait  time.Duration
 	request    request
 	isCampaign bool
+	// Whether the caller has given these options.
+	hasWait, hasMinHold bool
 }
 
 func (c *Client) claim(name string, options []LockOption) *claim {

@@ -17,6 +17,8 @@ const (
 	receiveWait = time.Minute
 	// Unless the queue has a back-off, the delay after a failure doubles up to 256 s.
 	mostDoublings = 8
+	// How long a handler may go on after the end of the worker's context.
+	finishingTime = 5 * time.Second
 )
 
 // Queue is a DistributedQueue.
@@ -39,7 +41,8 @@ type Message struct {
 }
 
 // Handler works on a message, and returns nil only if it has finished. Its context ends before
-// another worker can get the message.
+// another worker can get the message, and five seconds after the context of [Queue.Work]. The
+// message is then delivered again, whatever the handler returns.
 type Handler func(ctx context.Context, message Message) error
 
 // Queue returns the DistributedQueue of this name.
@@ -116,7 +119,8 @@ func (q Queue) Submit(ctx context.Context, name string, payload []byte) (Sent, e
 
 // Work handles one message after the other, until ctx ends. A message is acknowledged when handle
 // returns nil. An error or a panic is logged, and the message is redelivered after a growing delay,
-// or after that of [RetryAfter]. An error after the end of ctx costs the message no attempt.
+// or after that of [RetryAfter]. After the end of ctx, a handler has five seconds to finish. If it
+// does not, its message is given back, which costs it no attempt.
 func (q Queue) Work(ctx context.Context, handle Handler) error {
 	r := q.post("receive")
 	var pauses backoff
@@ -164,6 +168,19 @@ func (q Queue) post(path ...string) request {
 	return newRequest(http.MethodPost, append([]string{"queues", q.name}, path...)...)
 }
 
+// outlasting returns a context that ends some time after its parent.
+func outlasting(parent context.Context, by time.Duration) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(parent))
+	stop := context.AfterFunc(parent, func() {
+		Sleep(ctx, by)
+		cancel(context.Cause(parent))
+	})
+	return ctx, func() {
+		stop()
+		cancel(nil)
+	}
+}
+
 func (q Queue) process(ctx context.Context, d delivery, asked time.Time, handle Handler) error {
 	ttl := max(seconds(math.Ceil(d.ValidFor)), time.Second)
 	held := &grant{
@@ -183,8 +200,10 @@ func (q Queue) process(ctx context.Context, d delivery, asked time.Time, handle 
 		return err
 	}
 	message := Message{d.ID, d.Name, append(d.BinaryPayload, d.Payload...), d.Attempts, d.Token}
+	finishing, end := outlasting(ctx, finishingTime)
+	defer end()
 	hasPanicked := false
-	loss, err := held.run(ctx, func(ctx context.Context) (err error) {
+	loss, err := held.run(finishing, func(ctx context.Context) (err error) {
 		// The end of the process would cost the messages of all its workers an attempt.
 		defer func() {
 			if value := recover(); value != nil {
@@ -193,6 +212,7 @@ func (q Queue) process(ctx context.Context, d delivery, asked time.Time, handle 
 		}()
 		return handle(ctx, message)
 	})
+	isUnfinished := finishing.Err() != nil || err != nil && ctx.Err() != nil
 	lasting := context.WithoutCancel(ctx)
 	hasFailed := hasPanicked || loss != nil && held.isOvertime.Load()
 	switch {
@@ -206,7 +226,7 @@ func (q Queue) process(ctx context.Context, d delivery, asked time.Time, handle 
 			}
 		}
 		held.giveBack()
-	case !hasFailed && err != nil && ctx.Err() != nil:
+	case !hasFailed && isUnfinished:
 		held.giveBack()
 		return nil
 	case hasFailed || err != nil:

@@ -39,10 +39,15 @@
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, list, watch, update, delete]
-# Records the uid of counters and queues in an annotation, by which a restored one is recognised.
+# Annotates counters and queues: with their uid, by which a restored one is recognised, and so that
+# no deploy tool prunes a used one.
 - apiGroups: [quorate.io]
   resources: [distributedcounters, distributedqueues]
   verbs: [get, list, watch, patch]
+# Records that a counter's name has been used, so that a successor repeats no number.
+- apiGroups: [quorate.io]
+  resources: [counterkeybuckets]
+  verbs: [get, create, update]
 # Cleans up queues.
 - apiGroups: [quorate.io]
   resources: [distributedqueues, queueitems]

@@ -205,7 +205,7 @@ spec:
       labels: {{ merge (dict "severity" "warning") .alertLabels | toJson }}
       annotations:
         summary: {{ `Queue {{ $labels.namespace }}/{{ $labels.name }} has dead letters` }}
-        description: No consumer acknowledged these messages in spec.maxAttempts deliveries.
+        description: No consumer acknowledged these messages before their last attempt ended.
         runbook_url: {{ .runbookURL }}#quoratedeadletters
 {{- end }}
 {{- end }}

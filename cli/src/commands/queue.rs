@@ -253,6 +253,7 @@ fn failure(error: &QueueError) -> CliError {
         QueueError::Full { .. }
         | QueueError::NoSpace { .. }
         | QueueError::Leftover { .. }
+        | QueueError::DeadLetter { .. }
         | QueueError::Stale { .. }
         | QueueError::NotDead { .. } => Exit::Failed,
         _ => Exit::Error,

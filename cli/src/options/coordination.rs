@@ -1,6 +1,6 @@
 //! The options of `lock` and `counter`.
 
-use std::{ffi::OsString, str::FromStr};
+use std::{ffi::OsString, str::FromStr, time::Duration};
 
 use clap::{ArgGroup, Args, Subcommand};
 use quorate_coordination::Mode;
@@ -16,6 +16,9 @@ pub enum LockCommand {
     /// QUORATE_TOKEN (the fencing token). The token rises with each exclusive grant, so that
     /// the target of the command's writes can reject a former holder. Signals are forwarded to the
     /// command's process group. Ctrl-Z does not suspend it.
+    ///
+    /// Locks are not reentrant. A "lock run" within the command fails at once if it would wait for
+    /// an enclosing one, whose claims it finds in QUORATE_CLAIMS.
     ///
     /// If the lock is lost or cannot be renewed, the command gets SIGTERM. Its process group gets
     /// SIGKILL before the lock expires.
@@ -104,7 +107,7 @@ pub struct LockRunArgs {
     pub lock: String,
 
     /// How long to wait for the lock, such as 90s or 5m, before exiting with code 124. 0s tries
-    /// once. By default forever.
+    /// once, which is the default with --min-hold. Otherwise the default is forever.
     #[arg(long)]
     pub wait: Option<Span>,
 
@@ -118,8 +121,8 @@ pub struct LockRunArgs {
     #[arg(long)]
     pub grace: Option<Span>,
 
-    /// Keep the lock taken for this time after the grant, even if the command ends sooner. With
-    /// --wait 0s, a job on several replicas runs once in this time.
+    /// Keep the lock taken for this time after the grant, even if the command ends sooner, so that
+    /// a job on several replicas runs once in this time.
     #[arg(long, conflicts_with_all = ["shared", "permits"])]
     pub min_hold: Option<Span>,
 
@@ -146,6 +149,15 @@ pub struct LockRunArgs {
 }
 
 impl LockRunArgs {
+    /// The longest wait for the lock, if there is a limit. Replicas that waited for a minimum hold
+    /// time to end would each repeat the job.
+    #[must_use]
+    pub fn longest_wait(&self) -> Option<Duration> {
+        let has_min_hold = self.min_hold.is_some_and(|hold| hold.seconds() > 0);
+        let stated = self.wait.map(Duration::from);
+        stated.or(has_min_hold.then_some(Duration::ZERO))
+    }
+
     /// The lock mode that the options select.
     #[must_use]
     pub const fn mode(&self) -> Mode {

@@ -26,7 +26,7 @@ pub enum QueueCommand {
     Extend(QueueExtendArgs),
     /// Release a received message: it is redelivered, after a delay if there is one.
     Release(QueueReleaseArgs),
-    /// List the dead letters: messages without an acknowledgement after spec.maxAttempts
+    /// List the dead letters: messages that nobody has acknowledged in any of their
     /// deliveries.
     Dead(QueuePeekArgs),
     /// Make dead letters ready again, with their delivery count reset.
@@ -73,7 +73,7 @@ pub struct QueueSendArgs {
     #[arg(short, long)]
     pub filename: Option<PathBuf>,
 
-    /// Name of the message, such as order-7, for deduplication: nothing is sent while the queue
+    /// Name of the message, such as order-7-paid, for deduplication: nothing is sent while the queue
     /// keeps a message of this name. A send with an unknown result can thus be repeated.
     #[arg(long = "name", value_name = "NAME")]
     pub item_name: Option<String>,

@@ -4,7 +4,7 @@ set -eu
 queue=${QUORATE_URL:-http://localhost:8082}/v1/queues/mails
 
 # With a name, the message is in the queue once, even if it is sent again after a lost response.
-curl -sS --fail-with-body --retry 5 --json '{"payload": "to: all", "name": "order-7"}' "$queue/messages"
+curl -sS --fail-with-body --retry 5 --json '{"payload": "to: all", "name": "order-7-paid"}' "$queue/messages"
 echo
 received=$(curl -sS --fail-with-body --json '{"wait": 30, "visibility": 60}' "$queue/receive")
 receipt=$(echo "$received" | sed -n 's/.*"receipt":"\([^"]*\)".*/\1/p')

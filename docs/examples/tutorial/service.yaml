@@ -1,13 +1,23 @@
 # The tutorial's service in one namespace: its pods, its counter and queue, and the rights for them.
 apiVersion: quorate.io/v1alpha1
 kind: DistributedCounter
-metadata: {name: orders}
+metadata:
+  name: orders
+  annotations:    # keep deploy tools from deleting it
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec: {initial: 0}
 ---
 apiVersion: quorate.io/v1alpha1
 kind: DistributedQueue
-metadata: {name: receipts}
-spec: {maxAttempts: 5}
+metadata:
+  name: receipts
+  annotations:    # keep deploy tools from deleting it
+    helm.sh/resource-policy: keep
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    kustomize.toolkit.fluxcd.io/prune: disabled
+spec: {}
 ---
 apiVersion: v1
 kind: ServiceAccount

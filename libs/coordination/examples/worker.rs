@@ -1,7 +1,7 @@
 //! Receives messages from a queue until Ctrl-C. Start as many workers as you like.
 //!
 //!     kubectl create -f - <<<'{"apiVersion": "quorate.io/v1alpha1", "kind": "DistributedQueue",
-//!       "metadata": {"name": "example"}, "spec": {"maxAttempts": 3, "backoff": {"initial": "2s"}}}'
+//!       "metadata": {"name": "example"}, "spec": {}}'
 //!     cargo run -p quorate-coordination --example worker -- first
 //!     kubectl quorate queue send example <<<'hello'
 //!
@@ -48,7 +48,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 /// Works on a message. On failure the message is released with the reason, and redelivered after
-/// the queue's back-off. After `maxAttempts` deliveries it is dead-lettered.
+/// the queue's back-off. After its last attempt it is dead-lettered.
 async fn process(message: Delivery<KubeStore>) -> Result<(), QueueError> {
     match work(&message.payload()) {
         Ok(()) => message.acknowledge().await,

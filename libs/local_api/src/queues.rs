@@ -61,9 +61,9 @@ pub struct Send {
     /// The payload as bytes in base64, at most 64 KiB.
     #[schemars(with = "Option<String>", regex(pattern = BASE64))]
     binary_payload: Option<ByteString>,
-    /// A name that identifies the message, such as order-7. As long as the queue has a message of
-    /// this name, and for some time after it was acknowledged, another one is dropped as a
-    /// duplicate.
+    /// A name that identifies the message, such as order-7-paid. As long as the queue has a message
+    /// of this name, and for some time after it was acknowledged, another one is dropped as a
+    /// duplicate, whatever its payload. The name of a dead letter is refused.
     #[schemars(length(min = 1, max = 255))]
     name: Option<String>,
     /// The seconds before which the message is not delivered, rounded up.
@@ -579,6 +579,9 @@ impl From<QueueError> for Problem {
                 "A message of a deleted queue still has the name",
                 detail,
             ),
+            QueueError::DeadLetter { .. } => {
+                Self::conflict("dead-letter", "A dead letter has the name", detail)
+            }
             QueueError::NotDead { .. } => {
                 Self::conflict("not-dead", "The message is not a dead letter", detail)
             }

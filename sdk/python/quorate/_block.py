@@ -21,6 +21,11 @@ class Block(Generic[G_co]):
         self._scope = Scope(lambda: not self._grant.held)
         self.was_lost = False
 
+    @property
+    def lacks_signal(self) -> bool:
+        """Whether the block is to be interrupted, and no signal can do that."""
+        return self._interrupts and not self._scope.is_open
+
     def __enter__(self) -> G_co:
         if not self._used.acquire(blocking=False):
             raise RuntimeError("call client.lock() anew for each with statement")

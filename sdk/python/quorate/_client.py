@@ -10,7 +10,8 @@ from ._config import Config, Watch, read
 from ._counter import Counter
 from ._errors import Lost, Stopped
 from ._http import Sidecar, log
-from ._lock import DEFAULT_TTL, Claim, Lock
+from ._leader import run_interruptibly
+from ._lock import DEFAULT_TTL, Claim, Lock, wait_of
 from ._nesting import acquire
 from ._queue import Queue
 
@@ -41,9 +42,11 @@ class Client:
         Raises `Busy` after `wait`, and `Lost` if the lock ends before the block does. A loss
         interrupts the main thread. Other threads must use `check`, `sleep` or `on_lost`.
         The lock stays taken for `min_hold` seconds after its grant, even if the block ends sooner.
+        With a `min_hold`, the default `wait` is 0, and otherwise it has no limit.
         With `cluster_quorum`, it is the lock of all clusters of that ClusterQuorum.
         Without a `wait`, it raises `Busy` if the caller's own `with` block makes the wait endless.
         """
+        wait = wait_of(wait, min_hold)
         claim = Claim(self._sidecar, name, ttl, wait, shared, permits, min_hold, cluster_quorum)
         return Block(lambda: acquire(claim, Event()), interrupt)
 
@@ -60,6 +63,8 @@ class Client:
         """Runs `work` whenever this process is the leader, and campaigns again after a loss.
 
         Ends when `work` returns or raises as the leader, or when `stop` is set during a campaign.
+        A loss interrupts the main thread. In another thread, `work` gets an exception if it still
+        runs when the lock expires.
         """
         require_plain(work)
         claim = Claim(self._sidecar, name, ttl, cluster_quorum=cluster_quorum, is_campaign=True)
@@ -67,7 +72,10 @@ class Client:
             block = Block(lambda: acquire(claim, stop or Event()), interrupt)
             try:
                 with block as lock:
-                    call_plain(work, lock)
+                    if block.lacks_signal:
+                        run_interruptibly(work, lock)
+                    else:
+                        call_plain(work, lock)
                 return
             except Stopped:
                 return

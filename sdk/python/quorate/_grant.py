@@ -39,6 +39,9 @@ class Grant:
         self._deadline = valid_until - terms.ttl * GRACE
         self._ended, self._guard = threading.Event(), threading.RLock()
         self._reason, self._is_cut_off = "", False
+        self._work_ended = threading.Event()
+        # What stops work that has let its time for stopping pass.
+        self._last_resort: Callable[[], object] = lambda: None
         # When work must stop, however well the renewals go.
         self._time_limit = inf
         self._callbacks: list[Callable[[], object]] = []
@@ -143,6 +146,15 @@ class Grant:
             reason = str(error)
         finally:
             self._lose(reason)
+        self._await_work()
+
+    def _await_work(self) -> None:
+        """Reports work that still runs when its time for stopping is over."""
+        now = monotonic()
+        expiry = min(self._deadline, now) + self._terms.ttl * GRACE
+        if not self._work_ended.wait(max(expiry - now, 0)):
+            self._last_resort()
+            log.error("%s, but its work has not stopped, and another may do it too", self._loss())
 
     def _end(self, reason: str) -> list[Callable[[], object]]:
         with self._guard:
@@ -158,6 +170,7 @@ class Grant:
 
     def _finish(self) -> Lost | None:
         """Ends the renewals. Returns the loss if there was one."""
+        self._work_ended.set()
         if self.held:
             self._end("it was released")
             return None

@@ -38,6 +38,11 @@ class Scope:
             signal.signal(SIGNAL, _on_signal)
             _open.append(self)
 
+    @property
+    def is_open(self) -> bool:
+        """Whether a signal can interrupt the scope's work."""
+        return self in _open
+
     def close(self) -> None:
         """Ends the scope."""
         if self in _open:
@@ -62,13 +67,18 @@ def _can_interrupt() -> bool:
     )
 
 
-def _on_signal(_number: int, frame: FrameType | None) -> None:
+def is_shielded(frame: FrameType | None) -> bool:
+    """Whether a thread that is at this frame must not be interrupted now."""
     if frame and frame.f_code in SHIELDED:
-        return
-    while frame:
-        if SHIELDED.get(frame.f_code):
-            return
+        return True
+    while frame and not SHIELDED.get(frame.f_code):
         frame = frame.f_back
+    return frame is not None
+
+
+def _on_signal(_number: int, frame: FrameType | None) -> None:
+    if is_shielded(frame):
+        return
     for scope in _open:
         if scope.raised:
             return

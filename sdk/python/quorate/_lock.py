@@ -73,6 +73,11 @@ class Lock(Grant):
                     self._beats.close()
 
 
+def wait_of(stated: float | None, min_hold: float) -> float | None:
+    """Returns a lock's wait. Replicas that outwaited a `min_hold` would each repeat the job."""
+    return 0 if stated is None and min_hold > 0 else stated
+
+
 @dataclass(frozen=True)
 class Claim:
     """A request for a lock."""
@@ -91,7 +96,7 @@ class Claim:
         if self.shared and self.permits is not None:
             raise ValueError(f"lock {self.name}: choose either shared or permits")
         if self.wait is not None and not self.wait >= 0:
-            raise ValueError(f"lock {self.name}: wait must be at least 0, or None for no limit")
+            raise ValueError(f"lock {self.name}: wait must be at least 0, or math.inf for no limit")
         if not 0 <= self.min_hold < inf:
             raise ValueError(f"lock {self.name}: min_hold must be a number of seconds, at least 0")
 

@@ -1,8 +1,9 @@
 """Waits and grants for asyncio. Threads do the calls, so a busy event loop delays no renewal."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from concurrent.futures import Future
+from inspect import isawaitable
 from threading import Event, Thread
 from typing import Generic, TypeVar
 
@@ -100,10 +101,11 @@ class TaskBlock(Generic[G]):
             self.was_lost = True
             raise loss from error
 
-    async def run(self, work: Callable[[G], Awaitable[object]]) -> None:
+    async def run(self, work: Callable[[G], object]) -> None:
         """Runs `work` as the block."""
         async with self as grant:
-            await work(grant)
+            if isawaitable(result := work(grant)):
+                await result
 
 
 class LockBlock(TaskBlock[Lock]):

@@ -1,5 +1,6 @@
 """The client for asyncio. Cancelling a task ends its wait, and gives back what it holds."""
 
+from asyncio import gather
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from functools import partial
@@ -12,7 +13,7 @@ from . import _counter, _queue
 from ._config import Config, Subscriber, read, read_next
 from ._errors import Lost
 from ._http import Sidecar, log
-from ._lock import DEFAULT_TTL, Claim, Lock
+from ._lock import DEFAULT_TTL, Claim, Lock, wait_of
 from ._task import LockBlock, TaskBlock, in_pool, in_thread
 
 __all__ = ["Client", "Counter", "Queue"]
@@ -57,13 +58,22 @@ class Queue:
         return await in_pool(lambda stop: self._queue(stop).submit(payload, name=name, delay=delay))
 
     async def work(
-        self, handle: Callable[[_queue.Message], Awaitable[object]], *, timeout: float | None = None
+        self, handle: Callable[[_queue.Message], object], *, timeout: float | None = None
     ) -> None:
-        """Handles messages like `quorate.Queue.work`, until the task is cancelled."""
+        """Handles messages like `quorate.Queue.work`, until the task is cancelled.
+
+        `handle` may be a plain function, which then runs in the event loop.
+        """
+
+        async def attempt(message: _queue.Message) -> None:
+            # `gather` passes a cancellation on, even if the handler catches it and returns.
+            if isawaitable(result := handle(message)):
+                await gather(result)
+
         while True:
             block = TaskBlock(partial(self._queue()._receive, timeout=timeout))
             try:
-                await block.run(handle)
+                await block.run(attempt)
             except Exception:
                 if (message := block.grant) is None:
                     raise
@@ -91,16 +101,18 @@ class Client:
 
         Raises `Busy` after `wait`. A loss cancels the block, which then raises `Lost`.
         The lock stays taken for `min_hold` seconds after its grant, even if the block ends sooner.
+        With a `min_hold`, the default `wait` is 0, and otherwise it has no limit.
         With `cluster_quorum`, it is the lock of all clusters of that ClusterQuorum.
         Without a `wait`, it raises `Busy` if the caller's own `with` block makes the wait endless.
         """
+        wait = wait_of(wait, min_hold)
         claim = Claim(self._sidecar, name, ttl, wait, shared, permits, min_hold, cluster_quorum)
         return LockBlock(claim)
 
     async def lead(
         self,
         name: str,
-        work: Callable[[Lock], Awaitable[object]],
+        work: Callable[[Lock], object],
         *,
         ttl: float = DEFAULT_TTL,
         cluster_quorum: str | None = None,

@@ -3,6 +3,7 @@
 //! The rows of a part are measured in turns, so that noise affects all of them equally. In every
 //! row, reading and writing happen in separate processes, like the operator and the sidecar.
 
+mod clients;
 mod handover;
 mod headline;
 mod memory;
@@ -67,6 +68,7 @@ async fn main() -> Result<()> {
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => measure(&PARTS).await,
         ["growth"] => measure(&scale::PARTS).await,
+        ["clients"] => Box::pin(clients::run()).await,
         ["headline"] => Box::pin(headline::run()).await,
         ["idle"] => Box::pin(scale::idle::run(beside())).await,
         [part @ ("pod-start" | "protection")] => measure(&[part]).await,
@@ -84,7 +86,7 @@ async fn main() -> Result<()> {
         }
         ["watches", ref pods @ ..] => rollout::floor::run(pods).await,
         _ => bail!(
-            "usage: bench [{} | headline | idle | tenant-floor | pod-start | protection | growth | {}]",
+            "usage: bench [{} | clients | headline | idle | tenant-floor | pod-start | protection | growth | {}]",
             PARTS.join(" | "),
             scale::PARTS.join(" | ")
         ),

@@ -7,7 +7,7 @@ use quorate_coordination::{
     Counter, KubeNamespace, Payload, Queue, Session,
     counter::{IdempotencyKey, Operation},
 };
-use quorate_crds::names::RECORDED_UID;
+use quorate_crds::names::{IN_USE, RECORDED_UID};
 use quorate_harness::{
     Cluster,
     cluster::{client, root},
@@ -122,8 +122,20 @@ async fn restored_objects_wait_for_a_persons_number() {
             .contains("it has reached 5001")
     );
 
-    // Negative control: without the annotation, the first id is handed out again.
+    // A counter that is created again from its manifest waits too, also without an operator.
+    restore(&env, "dctr/ids", unrecorded.clone());
+    for refused in [ids.add(1).await, counter(&namespace).get().await] {
+        let error = refused.unwrap_err().to_string();
+        assert!(error.contains("counter resume ids NUMBER"), "{error}");
+    }
+    assert_eq!(run("counter resume ids 0"), (0, "0\n".to_owned()));
+    assert_eq!(run("counter resume ids 6000").0, 3);
+    assert_eq!(ids.add(1).await.unwrap().after, 1);
+
+    // Negative control: without the annotation and the trace, the first id is handed out again.
     restore(&env, "dctr/ids", unrecorded);
+    env.kubectl(&["delete", "counterkeybuckets/ids.used"])
+        .unwrap();
     assert_eq!(counter(&namespace).add(1).await.unwrap().after, 1);
 }
 
@@ -133,18 +145,9 @@ async fn the_operator_records_the_uids_of_new_objects_only() {
     let (env, namespace) = application(cluster).await;
     env.kubectl(&["annotate", "dctr/ids", "quorate.io/uid=lost"])
         .unwrap();
-    helm::give_operator_rights(cluster, &[]).unwrap();
-    let kubeconfig = cluster
-        .kubeconfig_of("quorate-system:quorate-operator")
-        .unwrap();
-    let operator = client(&kubeconfig).await.unwrap();
     // It comes after `ids` in the list.
     env.apply("apiVersion: quorate.io/v1alpha1\nkind: DistributedCounter\nmetadata: {name: new}\nspec: {}");
-    let served = [env.namespace.clone()];
-    let task =
-        tokio::spawn(
-            async move { quorate_coordination::restore::record_uids(operator, &served).await },
-        );
+    let task = maintain(cluster, &env).await;
     for what in ["dctr/new", "dq/jobs"] {
         let recorded = || async {
             let metadata = exported(&env, what)["metadata"].take();
@@ -157,6 +160,123 @@ async fn the_operator_records_the_uids_of_new_objects_only() {
     task.abort();
     let error = counter(&namespace).get().await.unwrap_err().to_string();
     assert!(error.contains("it was restored"), "{error}");
+}
+
+/// Runs the operator's part for counters and queues, with the chart's rights.
+async fn maintain(cluster: &Cluster, env: &TestEnv<'_>) -> tokio::task::JoinHandle<((), ())> {
+    helm::give_operator_rights(cluster, &[]).unwrap();
+    let kubeconfig = cluster.kubeconfig_of("quorate-system:quorate-operator");
+    let operator = client(&kubeconfig.unwrap()).await.unwrap();
+    let served = [env.namespace.clone()];
+    tokio::spawn(async move {
+        let session = Session::new("operator").unwrap();
+        tokio::join!(
+            quorate_coordination::restore::record_uids(operator.clone(), &served),
+            Box::pin(quorate_coordination::queue::gc::run(
+                operator, &served, &session
+            )),
+        )
+    })
+}
+
+async fn annotation_of(env: &TestEnv<'_>, what: &str, key: &str) -> String {
+    let read = || async {
+        let metadata = exported(env, what)["metadata"].take();
+        let value = metadata["annotations"][key].as_str().map(str::to_owned);
+        value.ok_or(metadata.to_string())
+    };
+    wait_for(key, read).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn helm_deletes_no_used_object_and_a_reinstalled_counter_waits() {
+    let cluster = &*shared::cluster().await;
+    let env = TestEnv::new(cluster);
+    let task = maintain(cluster, &env).await;
+    let chart = env.path("shop");
+    std::fs::create_dir_all(chart.join("templates")).unwrap();
+    let write = |file: &str, text: &str| std::fs::write(chart.join(file), text).unwrap();
+    write("Chart.yaml", "{apiVersion: v2, name: shop, version: 1.0.0}");
+    let program = helm::Helm::new(Some(&cluster.kubeconfig(0))).unwrap();
+    let helm = |line: &str| {
+        let words = line.split(' ').map(|word| {
+            if word == "." {
+                chart.to_str().unwrap()
+            } else {
+                word
+            }
+        });
+        program
+            .run(&words.chain(["-n", &env.namespace]).collect::<Vec<_>>())
+            .unwrap();
+    };
+    helm("install shop .");
+    for (kind, name) in [("Counter", "ids"), ("Queue", "jobs"), ("Queue", "unused")] {
+        let object = format!(
+            "{{apiVersion: quorate.io/v1alpha1, kind: Distributed{kind}, metadata: {{name: {name}}}, spec: {{}}}}"
+        );
+        write(&format!("templates/{name}.yaml"), &object);
+    }
+    helm("upgrade shop .");
+    let run = |line| plugin(cluster, &env, line);
+    assert_eq!(run("counter add ids"), (0, "1\n".to_owned()));
+    assert_eq!(run("queue send jobs x").0, 0);
+    for what in ["dctr/ids", "dq/jobs"] {
+        for (key, value) in IN_USE {
+            assert_eq!(annotation_of(&env, what, key).await, value);
+        }
+    }
+    helm("rollback shop 1");
+    // The unused queue is the negative control.
+    let left = env.kubectl(&["get", "dctr,dq", "-o", "jsonpath={.items[*].metadata.name}"]);
+    assert_eq!(left.unwrap(), "ids jobs");
+    helm("upgrade shop .");
+    assert_eq!(run("counter add ids"), (0, "2\n".to_owned()));
+    assert_eq!(run("queue length jobs").1, "1 ready, 0 claimed, 0 dead\n");
+
+    let uid = annotation_of(&env, "dctr/ids", RECORDED_UID).await;
+    helm("uninstall shop");
+    helm("install shop .");
+    assert!(
+        run("counter add ids")
+            .1
+            .contains("counter resume ids NUMBER")
+    );
+    // Clients that cannot read the trace, and Argo CD's health check, see the old uid.
+    assert_eq!(annotation_of(&env, "dctr/ids", RECORDED_UID).await, uid);
+    assert_eq!(run("counter resume ids 2").0, 0);
+    assert_eq!(run("counter add ids"), (0, "3\n".to_owned()));
+    task.abort();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dead_letter_has_an_event_and_keeps_its_name() {
+    let cluster = &*shared::cluster().await;
+    let (env, namespace) = application(cluster).await;
+    let task = maintain(cluster, &env).await;
+    assert!(exported(&env, "dq/jobs")["spec"]["maxAttempts"].is_null());
+    let jobs = Queue::on_object(&namespace, "jobs", Session::new("pod").unwrap(), LIMIT).unwrap();
+    jobs.send("x", Some("private")).await.unwrap();
+    for seconds in [1, 0, 0, 0, 0, 0] {
+        let delay = std::time::Duration::from_secs(seconds).try_into().unwrap();
+        let got = jobs.receive(None, LIMIT).await.unwrap().unwrap();
+        got.release_after(Some("private"), delay).await.unwrap();
+    }
+    let (code, text) = plugin(cluster, &env, "queue send jobs --name private x");
+    assert!(
+        code == 3 && text.contains("queue redrive jobs jobs.private"),
+        "{text}"
+    );
+    let told = || async {
+        let events = exported(&env, "events")["items"].to_string();
+        events
+            .contains("DeadLetter")
+            .then(|| events.clone())
+            .ok_or(events)
+    };
+    let events = wait_for("the event", told).await.unwrap();
+    assert!(events.contains("queue redrive jobs") && !events.contains("private"));
+    task.abort();
 }
 
 #[tokio::test(flavor = "multi_thread")]

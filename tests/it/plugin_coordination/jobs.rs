@@ -10,7 +10,7 @@ use super::{Cli, has};
 async fn a_job_on_three_replicas_runs_once() {
     let cluster = shared::cluster().await;
     let cli = Cli::new(&cluster);
-    let job = "job:1/ü --wait 0s --min-hold 2h";
+    let job = "job:1/ü --min-hold 2h";
     let runs = join_all([job; 3].map(|job| cli.run_locked(job, "echo $QUORATE_LOCK >>$LOG"))).await;
     let late = cli.run_locked("job:1/ü --wait 0s", "true").await;
     let mut codes: Vec<_> = runs.iter().chain([&late]).map(|run| run.code).collect();
@@ -32,6 +32,38 @@ async fn a_job_on_three_replicas_runs_once() {
     let brief = cli.run_locked("job:1/ü --wait 0s --min-hold 1s", "true");
     assert_eq!(brief.await.code, 0);
     assert_eq!(cli.run_locked("job:1/ü", "true").await.code, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_nested_run_does_not_wait_for_itself() {
+    let cluster = shared::cluster().await;
+    let cli = Cli::new(&cluster);
+    let plugin = quorate_harness::programs::path_of("kubectl-quorate").unwrap();
+    let run = |lock: &str| {
+        format!(
+            "{} -n $QUORATE_NAMESPACE lock run {lock} --",
+            plugin.display()
+        )
+    };
+    for (outer, inner, code) in [
+        ("a", &["a"][..], 125),
+        ("a", &["b", "a --wait 1h"], 125),
+        ("a", &["b"], 0),
+        ("a --shared", &["a --shared"], 0),
+        ("a --permits 1/2", &["a --permits 1/2"], 0),
+        ("a --permits 1/2", &["a --permits 1/2"; 2], 125),
+    ] {
+        let commands: Vec<_> = inner.iter().map(|lock| run(lock)).collect();
+        let ran = cli
+            .run_locked(outer, &format!("{} true", commands.join(" ")))
+            .await;
+        assert_eq!(ran.code, code, "{outer} {inner:?}: {ran:?}");
+        assert_eq!(ran.err.contains("would wait for itself"), code != 0);
+    }
+    // A process that has outlived its parent's claim takes the lock like any other.
+    let stale = cli.run_locked("a", "echo $QUORATE_CLAIMS").await.out;
+    let later = format!("QUORATE_CLAIMS={} {} true", stale.trim(), run("a"));
+    assert_eq!(cli.run_locked("b", &later).await.code, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]

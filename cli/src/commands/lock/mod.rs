@@ -7,6 +7,8 @@ pub mod guardian;
 #[cfg(unix)]
 mod holding;
 #[cfg(unix)]
+mod nesting;
+#[cfg(unix)]
 mod platform;
 mod prune;
 mod quorum;

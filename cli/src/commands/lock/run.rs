@@ -16,7 +16,9 @@ use tokio::time::{Instant, sleep, timeout};
 use super::{
     child::{Child, exit_code},
     holding::Holding,
-    leases, quorum,
+    leases,
+    nesting::{self, Enclosing, Nesting},
+    quorum,
     signals::{self, Signals},
     terminal::ForegroundTerminal,
     termination::TerminationSchedule,
@@ -69,15 +71,16 @@ pub async fn run(target: &Target, options: &LockRunArgs) -> Result {
         min_hold,
         schedule,
         signals,
+        enclosing: Enclosing::of_environment(),
     };
     let namespace = KubeNamespace::new(cluster.client.clone(), &cluster.namespace);
     let Some(set) = &options.cluster_quorum else {
         let lock = Lock::on_lease(&namespace, &options.lock, session.clone(), ttl);
-        if options.wait.is_none() {
+        if options.longest_wait().is_none() {
             check_server(&cluster, &lease).await?;
         }
         let lock = lock.map_err(|error| lock_error(&error))?;
-        let held = run.acquire(&lock, options.wait.map(Duration::from)).await?;
+        let held = run.acquire(&lock, options.longest_wait()).await?;
         return run.holding(held).await;
     };
     if options.redlock {
@@ -91,8 +94,8 @@ pub async fn run(target: &Target, options: &LockRunArgs) -> Result {
     };
     let began = Instant::now();
     let lock = Box::pin(run.open(lock)).await?;
-    let left = |wait| Duration::from(wait).saturating_sub(began.elapsed());
-    let held = Box::pin(run.acquire(&lock, options.wait.map(left))).await?;
+    let left = |wait: Duration| wait.saturating_sub(began.elapsed());
+    let held = Box::pin(run.acquire(&lock, options.longest_wait().map(left))).await?;
     Box::pin(run.holding(held)).await
 }
 
@@ -115,6 +118,7 @@ struct LockRun<'a> {
     min_hold: MinHold,
     schedule: TerminationSchedule,
     signals: Signals,
+    enclosing: Enclosing,
 }
 
 impl LockRun<'_> {
@@ -128,6 +132,7 @@ impl LockRun<'_> {
             ("QUORATE_LOCK", options.lock.clone()),
             ("QUORATE_NAMESPACE", namespace.clone()),
             ("QUORATE_CLAIM", held.claim().to_owned()),
+            (nesting::VARIABLE, self.enclosing.with(held.claim())),
         ];
         let started = signals::refuse_suspension()
             .and_then(|()| Child::start(&options.command, &environment));
@@ -188,6 +193,22 @@ impl LockRun<'_> {
         wait: Option<Duration>,
     ) -> Result<Held<R>> {
         let (options, name, min_hold) = (self.options, self.name(), self.min_hold);
+        let nesting = if self.may_wait_for_itself() {
+            let state = lock
+                .state()
+                .await
+                .map_err(|error| lock_error(&error))?
+                .state;
+            self.enclosing.nesting(&state, options.mode())
+        } else {
+            Nesting::Harmless
+        };
+        let ttl = Duration::from(options.ttl);
+        let wait = match nesting {
+            Nesting::Harmless => wait,
+            Nesting::Shared => Some(wait.map_or(ttl, |wait| wait.min(ttl))),
+            Nesting::Endless => return Err(waits_for_itself(&name)),
+        };
         let acquired = async {
             if min_hold.is_zero() {
                 lock.acquire(options.mode(), wait).await
@@ -196,7 +217,10 @@ impl LockRun<'_> {
             }
         };
         let signal = tokio::select! {
-            held = acquired => return held.map_err(|error| lock_error(&error)),
+            held = acquired => return held.map_err(|error| match error {
+                LockError::Busy { .. } if nesting == Nesting::Shared => waits_for_itself(&name),
+                error => lock_error(&error),
+            }),
             signal = self.signals.next() => signal,
             never = report_waiting(lock, &name) => match never {},
         };
@@ -215,8 +239,8 @@ impl LockRun<'_> {
                     Err(LockOpenError::Lock(error)) => return Err(lock_error(&error)),
                     Err(error) => error,
                 };
-                let may_wait = match options.wait {
-                    Some(wait) => began.elapsed() + TICK < Duration::from(wait),
+                let may_wait = match options.longest_wait() {
+                    Some(wait) => began.elapsed() + TICK < wait,
                     // As in `check_server`.
                     None => reported || matches!(error, LockOpenError::Open(_)),
                 };
@@ -241,8 +265,11 @@ impl LockRun<'_> {
         let names = (set, options.lock.as_str());
         let lock = quorum::redlock(self.cluster, names, session, options.ttl.into()).await;
         let lock = lock.map_err(|error| unavailable(&error))?;
+        if self.may_wait_for_itself() && lock.is_held_by(&self.enclosing.0).await {
+            return Err(waits_for_itself(&self.name()));
+        }
         let acquired = tokio::select! {
-            acquired = lock.acquire(options.wait.map(Duration::from)) => acquired,
+            acquired = lock.acquire(options.longest_wait()) => acquired,
             signal = self.signals.next() => return Err(self.interrupted(signal)),
         };
         acquired.map_err(|error| CliError {
@@ -252,6 +279,10 @@ impl LockRun<'_> {
             },
             message: quorum::redlock_message(&error),
         })
+    }
+
+    fn may_wait_for_itself(&self) -> bool {
+        !self.enclosing.0.is_empty() && self.options.longest_wait() != Some(Duration::ZERO)
     }
 
     fn name(&self) -> String {
@@ -343,6 +374,13 @@ enum ReleaseOutcome {
     /// The claim was gone already.
     Gone,
     Unknown,
+}
+
+fn waits_for_itself(lock: &str) -> CliError {
+    usage_error(&format!(
+        "lock {lock} is held by an enclosing `lock run`, so this one would wait for itself: locks \
+         are not reentrant, so run the command without a second `lock run`"
+    ))
 }
 
 fn unavailable(reason: &dyn std::fmt::Display) -> CliError {

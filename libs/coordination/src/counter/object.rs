@@ -80,6 +80,11 @@ impl KubeState for CounterState {
 
 impl Numbered for CounterState {
     const COMMAND: &'static str = "counter";
+    const LEAVES_TRACE: bool = true;
+
+    fn is_used(&self) -> bool {
+        self.status != Self::new(self.spec.clone()).status
+    }
 
     fn last(object: &DistributedCounter) -> Option<i64> {
         Some(object.status.as_ref()?.value)

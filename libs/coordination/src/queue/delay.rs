@@ -8,14 +8,29 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use quorate_crds::{MAX_DELAY_SECONDS, QueueBackoff, QueueDelay, Span};
+use quorate_crds::{DistributedQueueSpec, MAX_DELAY_SECONDS, QueueBackoff, QueueDelay, Span};
 
+use super::Failure;
 use crate::lock::observer_ttl;
 
 /// The longest delay.
 pub const LONGEST_DELAY: Duration = Duration::from_secs(MAX_DELAY_SECONDS.unsigned_abs());
 /// The longest delay of a back-off that names none.
 const DEFAULT_MAX_BACKOFF: Span = Span::of_seconds(300);
+
+/// The back-off of a queue that has neither a back-off nor a limit of attempts.
+const DEFAULT_BACKOFF: QueueBackoff = QueueBackoff {
+    initial: Span::of_seconds(2),
+    max: None,
+};
+
+/// Returns the back-off that applies to a queue.
+pub(super) const fn backoff(spec: &DistributedQueueSpec) -> Option<QueueBackoff> {
+    match (spec.backoff, spec.max_attempts) {
+        (None, None) => Some(DEFAULT_BACKOFF),
+        (backoff, _) => backoff,
+    }
+}
 
 /// A time for which a message is not delivered: up to seven days, rounded up to whole seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,6 +70,14 @@ impl Delay {
         let max = (backoff.max).unwrap_or_else(|| DEFAULT_MAX_BACKOFF.max(backoff.initial));
         let seconds = backoff.initial.seconds().saturating_mul(1 << doublings);
         Self(seconds.min(max.seconds()).min(LONGEST_DELAY.as_secs()))
+    }
+
+    /// Returns how a release with this delay counts.
+    pub(super) fn as_failure(self) -> Failure {
+        match self {
+            Self::NONE => Failure::CutOff,
+            Self(seconds) => Failure::Delayed(i64::try_from(seconds).unwrap_or(MAX_DELAY_SECONDS)),
+        }
     }
 
     /// Returns the stored form of a delay that begins at this reading of the API server's clock.

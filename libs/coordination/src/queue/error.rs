@@ -45,6 +45,16 @@ pub enum QueueError {
         /// Kind, namespace and name.
         message: String,
     },
+    /// A dead letter has the name.
+    #[error(
+        "{id} is a dead letter, and keeps its name: nothing was sent: deliver it again with `kubectl quorate queue redrive {queue} {id}`, or purge it and repeat the send"
+    )]
+    DeadLetter {
+        /// The queue's name.
+        queue: String,
+        /// The dead letter's id.
+        id: String,
+    },
     /// The receipt is outdated.
     #[error("{message}: receipt {receipt} is no longer valid: {now}: nothing was changed")]
     Stale {

@@ -1,7 +1,7 @@
 //! Garbage collection for queues, done by one process for all of them: the operator.
 //!
-//! It deletes expired items, releases items of dead consumers if no other consumer does, and
-//! updates the counts. **It only frees space**: queues work without it until they reach
+//! It deletes expired items, releases items of dead consumers if no other consumer does, updates
+//! the counts, and emits an event for dead letters. **Queues work without it** until they reach
 //! `spec.maxBytes`, and all its tasks can safely run twice.
 //!
 //! The age of an item is measured by the API server's clock, which records the time of each write.
@@ -11,9 +11,10 @@ use std::{collections::HashMap, time::Duration};
 
 use futures::{StreamExt, future::join_all, stream};
 use jiff::Timestamp;
+use k8s_openapi::api::{core::v1::ObjectReference, events};
 use kube::{
-    Api, Client, ResourceExt,
-    api::{ListParams, ObjectMeta},
+    Api, Client, Resource, ResourceExt,
+    api::{ListParams, ObjectMeta, PostParams},
     runtime::watcher::{self, Event},
 };
 use parking_lot::Mutex;
@@ -25,6 +26,7 @@ use tokio::time::{interval, timeout};
 
 use super::{
     KubeStore, Store,
+    dead_letters::DeadLetters,
     item::{Heartbeat, Item},
     object::queue_uid,
     payload::Payload,
@@ -32,7 +34,7 @@ use super::{
 };
 use crate::{
     KubeNamespace, KubeRegister, KubeState, ObjectVersion, RegisterError, Session, Versioned,
-    lock::observer_ttl, time::server_time::server_time,
+    lock::observer_ttl, register::kube_register::timed_call, time::server_time::server_time,
 };
 
 /// The longest delay before a broken watch is retried.
@@ -173,7 +175,7 @@ fn expired(item: &ItemSummary, now: Duration) -> Option<Heartbeat> {
 /// Runs garbage collection forever, in these namespaces or, if there are none, in all.
 ///
 /// It needs permission to get, list and watch distributedqueues and queueitems, to update the
-/// status of both, and to delete queueitems.
+/// status of both, to delete queueitems, and to create events.
 pub async fn run(client: Client, namespaces: &[String], session: &Session) {
     if namespaces.is_empty() {
         return clean(client, None, session).await;
@@ -242,6 +244,8 @@ struct SeenQueue {
     namespace: String,
     name: String,
     state: QueueState,
+    /// The dead letters of its latest event.
+    reported: Mutex<Option<DeadLetters>>,
     /// Whether the current list has it.
     present: bool,
 }
@@ -274,12 +278,14 @@ impl Collector<'_> {
                     return forget(&mut self.queues, &raw);
                 };
                 let (namespace, name) = (queue.namespace().unwrap_or_default(), queue.name_any());
+                let known = self.queues.remove(&state.uid);
                 self.queues.insert(
                     state.uid.clone(),
                     SeenQueue {
                         namespace,
                         name,
                         state,
+                        reported: known.map(|known| known.reported).unwrap_or_default(),
                         present: true,
                     },
                 );
@@ -401,6 +407,9 @@ impl Collector<'_> {
                 tracing::debug!(%error, "the counts of a queue cannot be written");
             }
         }
+        if let Some(dead) = DeadLetters::among(items.iter().map(|(_, summary)| *summary)) {
+            self.report(queue, dead, server).await;
+        }
         let due = cleanup_tasks(
             spec,
             items.iter().copied(),
@@ -413,6 +422,39 @@ impl Collector<'_> {
             .take(PER_ROUND)
             .for_each_concurrent(AT_A_TIME, |due| self.run_task(store, queue, due))
             .await;
+    }
+
+    /// Emits an event if the queue has new dead letters. A later round repeats an unanswered call.
+    async fn report(&self, queue: &SeenQueue, dead: DeadLetters, now: Timestamp) {
+        if *queue.reported.lock() >= Some(dead) {
+            return;
+        }
+        let regarding = ObjectReference {
+            api_version: Some(DistributedQueue::api_version(&()).into_owned()),
+            kind: Some(DistributedQueue::kind(&()).into_owned()),
+            namespace: Some(queue.namespace.clone()),
+            name: Some(queue.name.clone()),
+            uid: Some(queue.state.uid.clone()),
+            ..ObjectReference::default()
+        };
+        let event = dead.event(regarding, &self.session.identity, now);
+        let events: Api<events::v1::Event> = Api::namespaced(self.client.clone(), &queue.namespace);
+        match timed_call(
+            LIMIT,
+            "create",
+            events.create(&PostParams::default(), &event),
+        )
+        .await
+        {
+            Ok(_) | Err(RegisterError::Conflict) => {}
+            Err(RegisterError::Refused(why)) => tracing::warn!(
+                queue = queue.name,
+                namespace = queue.namespace,
+                "the queue has dead letters, and their event was rejected: {why}"
+            ),
+            Err(_) => return,
+        }
+        *queue.reported.lock() = Some(dead);
     }
 
     /// Runs a task. A later round repeats a failed one.

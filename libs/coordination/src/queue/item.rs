@@ -9,6 +9,7 @@ use std::fmt;
 
 use quorate_crds::{QueueDelay, QueueItemSpec, QueueItemState, QueueItemStatus};
 
+use super::attempts::{self, Failure};
 use crate::{Stamped, Stamps, Step};
 
 /// The most characters of a message.
@@ -45,6 +46,8 @@ pub enum SendOutcome {
     Sent,
     /// Another item has the name.
     Duplicate,
+    /// A dead letter has the name.
+    Dead,
     /// An item of a deleted queue has the name.
     Leftover,
 }
@@ -62,8 +65,8 @@ pub struct Claim {
     pub out_of_turn: bool,
     /// How long the item is hidden from other consumers.
     pub visibility_seconds: i64,
-    /// The queue's limit of attempts.
-    pub max_attempts: u32,
+    /// The queue's limit of attempts, if it has one.
+    pub max_attempts: Option<u32>,
     /// The heartbeat of another consumer's claim that has expired, if the item is claimed.
     pub expired: Option<Heartbeat>,
 }
@@ -165,7 +168,7 @@ impl Item {
 
     /// Returns the deliveries that count as attempts.
     pub(super) const fn counted_attempts(&self) -> i64 {
-        (self.status.attempts).saturating_sub(self.status.attempts_before_redrive)
+        attempts::counted(&self.status)
     }
 
     /// Returns the heartbeat of the current claim.
@@ -190,10 +193,12 @@ impl Item {
         }
         Step::Answer(if self.spec.operation == new.spec.operation {
             SendOutcome::Sent
-        } else if self.queue_uid == new.queue_uid {
-            SendOutcome::Duplicate
-        } else {
+        } else if self.queue_uid != new.queue_uid {
             SendOutcome::Leftover
+        } else if self.state() == QueueItemState::Dead {
+            SendOutcome::Dead
+        } else {
+            SendOutcome::Duplicate
         })
     }
 
@@ -212,10 +217,7 @@ impl Item {
             return Step::Answer(Claimed::Taken);
         }
         if self.is_exhausted(claim.max_attempts) {
-            return Step::Write(
-                self.returned(claim.max_attempts, None),
-                Claimed::DeadLettered,
-            );
+            return Step::Write(self.dead_letter(None), Claimed::DeadLettered);
         }
         let attempts = self.status.attempts + 1;
         let status = QueueItemStatus {
@@ -223,6 +225,7 @@ impl Item {
             attempts,
             attempts_before_redrive: self.status.attempts_before_redrive,
             given_back: self.status.given_back,
+            retries: self.status.retries,
             receipt: Some(receipt(attempts, &claim.id)),
             claimed_by: Some(claim.by.clone()),
             consumer: Some(claim.consumer.clone()),
@@ -282,11 +285,12 @@ impl Item {
     pub fn release(
         &self,
         receipt: &str,
-        max_attempts: u32,
+        max_attempts: Option<u32>,
+        failure: Failure,
         why: Option<&str>,
     ) -> Step<Self, Result<(), StaleReason>> {
         match self.held_by(receipt) {
-            Ok(()) => Step::Write(self.returned(max_attempts, why), Ok(())),
+            Ok(()) => Step::Write(self.failed(max_attempts, failure, why), Ok(())),
             Err(now) => Step::Answer(Err(now)),
         }
     }
@@ -297,7 +301,7 @@ impl Item {
         if let Err(now) = self.held_by(receipt) {
             return Step::Answer(Err(now));
         }
-        let mut next = self.returned(u32::MAX, None);
+        let mut next = self.unclaimed(QueueItemState::Ready, None);
         next.status.attempts_before_redrive += 1;
         Step::Write(next, Ok(()))
     }
@@ -321,13 +325,13 @@ impl Item {
 
     /// Releases the item of an expired claim. Returns whether the claim was still the same.
     #[must_use]
-    pub fn expire(&self, heartbeat: &Heartbeat, max_attempts: u32) -> Step<Self, bool> {
+    pub fn expire(&self, heartbeat: &Heartbeat, max_attempts: Option<u32>) -> Step<Self, bool> {
         if self.heartbeat().as_ref() != Some(heartbeat) {
             return Step::Answer(false);
         }
         let by = self.status.claimed_by.as_deref().unwrap_or_default();
         let why = format!("{by} did not acknowledge it within the visibility timeout");
-        Step::Write(self.returned(max_attempts, Some(&why)), true)
+        Step::Write(self.failed(max_attempts, Failure::CutOff, Some(&why)), true)
     }
 
     /// Makes a dead item ready again, with all its attempts. Returns whether it was dead.
@@ -351,10 +355,10 @@ impl Item {
         )
     }
 
-    /// Returns whether the item has no attempts left.
+    /// Returns whether the item may not be claimed again.
     #[must_use]
-    pub fn is_exhausted(&self, max_attempts: u32) -> bool {
-        self.counted_attempts() >= i64::from(max_attempts)
+    pub fn is_exhausted(&self, max_attempts: Option<u32>) -> bool {
+        attempts::are_exhausted(&self.status, max_attempts, Failure::CutOff)
     }
 
     fn held_by(&self, receipt: &str) -> Result<(), StaleReason> {
@@ -374,31 +378,31 @@ impl Item {
         })
     }
 
-    /// Returns the item without its claim: ready, or dead if it has no attempts left.
-    fn returned(&self, max_attempts: u32, why: Option<&str>) -> Self {
-        let (
-            QueueItemStatus {
-                attempts,
-                attempts_before_redrive,
-                ..
-            },
-            dead,
-        ) = (&self.status, self.is_exhausted(max_attempts));
-        let mut message = why.map(str::to_owned);
-        if dead {
-            let times = attempts - attempts_before_redrive;
-            let why = why.map(|why| format!(": {why}")).unwrap_or_default();
-            message = Some(format!("delivered {times} times, which is the limit{why}"));
+    /// Returns the item after a failed delivery: ready, or dead if it has no attempts left.
+    fn failed(&self, max_attempts: Option<u32>, failure: Failure, why: Option<&str>) -> Self {
+        if attempts::are_exhausted(&self.status, max_attempts, failure) {
+            return self.dead_letter(why);
         }
+        let mut ready = self.unclaimed(QueueItemState::Ready, why);
+        ready.status.retries = failure.added_to(self.status.retries);
+        ready
+    }
+
+    fn dead_letter(&self, why: Option<&str>) -> Self {
+        let times = self.counted_attempts();
+        let why = why.map(|why| format!(": {why}")).unwrap_or_default();
+        let message = format!("delivered {times} times, which is the limit{why}");
+        self.unclaimed(QueueItemState::Dead, Some(&message))
+    }
+
+    /// Returns the item without its claim.
+    fn unclaimed(&self, state: QueueItemState, message: Option<&str>) -> Self {
         let status = QueueItemStatus {
-            state: if dead {
-                QueueItemState::Dead
-            } else {
-                QueueItemState::Ready
-            },
-            attempts: *attempts,
-            attempts_before_redrive: *attempts_before_redrive,
+            state,
+            attempts: self.status.attempts,
+            attempts_before_redrive: self.status.attempts_before_redrive,
             given_back: self.status.given_back,
+            retries: self.status.retries,
             message: message.map(|message| message.chars().take(LONGEST_MESSAGE).collect()),
             ..QueueItemStatus::default()
         };

@@ -331,7 +331,7 @@ mod tests {
             id: id.into(),
             by: "c".into(),
             visibility_seconds: 10,
-            max_attempts: 5,
+            max_attempts: Some(5),
             consumer: "c".into(),
             out_of_turn: false,
             expired: item.heartbeat(),
@@ -460,7 +460,9 @@ mod tests {
         let mut cache = ItemCache::new();
         cache.upsert("a", at(claimed(&item(1, "x"), "r"), 5), seconds(0));
         let known = cache.known("a").unwrap().state;
-        let Step::Write(back, Ok(())) = known.release("1-r", 5, None) else {
+        let Step::Write(back, Ok(())) =
+            known.release("1-r", Some(5), crate::queue::Failure::CutOff, None)
+        else {
             panic!("it is held")
         };
         cache.upsert("a", at(back, 6), seconds(0));

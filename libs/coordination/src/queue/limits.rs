@@ -26,7 +26,7 @@ pub enum Invalid {
     },
     /// A message cannot be sent under this name.
     #[error(
-        "the name of a message has 1 to 255 characters, not {characters}: use what the work is about, such as order-7"
+        "the name of a message has 1 to 255 characters, not {characters}: name the event, such as order-7-paid"
     )]
     Name {
         /// The length of the name.

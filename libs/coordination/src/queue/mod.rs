@@ -7,7 +7,7 @@
 //!
 //! let (shop, session) = (KubeNamespace::new(client, "shop"), Session::new("web-0")?);
 //! let queue = Queue::on_object(&shop, "mails", session, Duration::from_secs(10))?;
-//! queue.send("to: all", Some("order-7")).await?;
+//! queue.send("to: all", Some("order-7-paid")).await?;
 //! if let Some(mail) = queue.receive(None, Duration::from_secs(20)).await? {
 //!     println!("{:?}, delivery {}", mail.payload(), mail.attempts());
 //!     mail.acknowledge().await?;
@@ -30,6 +30,8 @@
 //! Each message is stored in a QueueItem. Its id is the name of that object.
 
 mod admin;
+mod attempts;
+mod dead_letters;
 mod delay;
 mod delivery;
 mod error;
@@ -61,6 +63,7 @@ use tokio::{
 };
 
 pub use admin::{Length, Peeked};
+pub use attempts::Failure;
 pub use delay::{Delay, InvalidDelay, LONGEST_DELAY};
 pub use delivery::Delivery;
 pub use error::QueueError;

@@ -60,6 +60,12 @@ impl KubeState for QueueState {
 
 impl Numbered for QueueState {
     const COMMAND: &'static str = "queue";
+    /// A new queue has none of its predecessor's messages, so their numbers are free.
+    const LEAVES_TRACE: bool = false;
+
+    fn is_used(&self) -> bool {
+        self.status.sequence > 0
+    }
 
     fn last(object: &DistributedQueue) -> Option<i64> {
         Some(object.status.as_ref()?.sequence)

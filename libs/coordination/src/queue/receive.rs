@@ -6,7 +6,7 @@ use quorate_crds::DistributedQueueSpec;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    Delay, Delivery, Queue, QueueError,
+    Delay, Delivery, Failure, Queue, QueueError, delay,
     informer::QueueInformer,
     item::{Claim, Claimed, Item, StaleReason},
     item_cache::Pick,
@@ -19,6 +19,17 @@ use crate::{Completed, Register, Step, Version, Versioned, lock::holder_ttl};
 
 /// The longest wait of one call.
 const LONGEST_WAIT: Duration = Duration::from_secs(24 * 3600);
+
+/// Why a message is released.
+#[derive(Clone, Copy)]
+enum Release {
+    /// The work has failed, and the queue's back-off applies.
+    WithBackoff,
+    /// The work has failed, and the consumer has chosen this delay.
+    After(Delay),
+    /// Too many consumers have ended during the work.
+    EndsConsumers,
+}
 
 /// Makes a picked item available again when it is dropped.
 struct PickGuard<'a, S: Store>(&'a QueueInformer<S>, String);
@@ -227,8 +238,8 @@ impl<S: Store> Queue<S> {
     }
 
     /// Releases a message, identified by its id and its receipt, from any process. It is
-    /// redelivered after the queue's `spec.backoff`, or at once if there is none. If it has no
-    /// attempts left, it is dead-lettered. The reason is shown to users.
+    /// redelivered after the queue's back-off, or at once if there is none. If it has no attempts
+    /// left, it is dead-lettered. The reason is shown to users.
     ///
     /// # Errors
     /// [`QueueError::Stale`] if the message was redelivered; see [`QueueError`] for the rest.
@@ -238,7 +249,8 @@ impl<S: Store> Queue<S> {
         receipt: &str,
         why: Option<&str>,
     ) -> Result<(), QueueError> {
-        self.release_with((id, receipt), why, None).await
+        self.release_with((id, receipt), why, Release::WithBackoff)
+            .await
     }
 
     /// Releases a message like [`Queue::release`], but it is not redelivered until `delay` has
@@ -252,7 +264,8 @@ impl<S: Store> Queue<S> {
         why: Option<&str>,
         delay: Delay,
     ) -> Result<(), QueueError> {
-        self.release_with((id, receipt), why, Some(delay)).await
+        self.release_with((id, receipt), why, Release::After(delay))
+            .await
     }
 
     /// Gives a message back, because its consumer is ending and not because the work has failed. It
@@ -294,7 +307,8 @@ impl<S: Store> Queue<S> {
                     "its consumers have ended during the work more than {} times",
                     super::item::FREE_GIVE_BACKS
                 );
-                self.release(id, receipt, Some(&why)).await
+                self.release_with((id, receipt), Some(&why), Release::EndsConsumers)
+                    .await
             }
             _ => Ok(()),
         }
@@ -304,21 +318,30 @@ impl<S: Store> Queue<S> {
         &self,
         (id, receipt): (&str, &str),
         why: Option<&str>,
-        delay: Option<Delay>,
+        release: Release,
     ) -> Result<(), QueueError> {
         let spec = self.spec().await?;
-        let server = match (delay, spec.backoff) {
+        let chosen = match release {
+            Release::After(delay) => Some(delay),
+            Release::WithBackoff | Release::EndsConsumers => None,
+        };
+        let server = match (chosen, delay::backoff(&spec)) {
             (Some(Delay::NONE), _) | (None, None) => None,
             _ => self.store_time().await?,
         };
         let known = self.cached_claim(id, receipt);
         let release = |item: &Item| {
-            let mut step = item.release(receipt, spec.max_attempts, why);
+            let delay = chosen.or_else(|| backoff_of(&spec, item));
+            let delay = delay.unwrap_or(Delay::NONE);
+            let failure = match release {
+                Release::WithBackoff | Release::After(_) => delay.as_failure(),
+                Release::EndsConsumers => Failure::CutOff,
+            };
+            let mut step = item.release(receipt, spec.max_attempts, failure, why);
             if let Step::Write(next, _) = &mut step
                 && next.is_ready()
             {
-                let delay = delay.or_else(|| backoff_of(&spec, item));
-                next.status.delay = delay.and_then(|delay| delay.stored(server));
+                next.status.delay = delay.stored(server);
             }
             step
         };
@@ -399,7 +422,10 @@ fn visibility_of(spec: &DistributedQueueSpec) -> i64 {
 
 /// Returns the queue's delay after a release of the item's current attempt.
 fn backoff_of(spec: &DistributedQueueSpec, item: &Item) -> Option<Delay> {
-    Some(Delay::of_backoff(spec.backoff?, item.counted_attempts()))
+    Some(Delay::of_backoff(
+        delay::backoff(spec)?,
+        item.counted_attempts(),
+    ))
 }
 
 /// Returns how long a consumer may consider a message hidden from others.

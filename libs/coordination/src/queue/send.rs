@@ -54,7 +54,8 @@ impl<S: Store> Queue<S> {
     /// The limit of the queue's length is soft: concurrent senders may exceed it.
     ///
     /// # Errors
-    /// [`QueueError::Full`] if the queue is full; see [`QueueError`] for the rest.
+    /// [`QueueError::Full`] if the queue is full, and [`QueueError::DeadLetter`] if a dead letter
+    /// has the name; see [`QueueError`] for the rest.
     pub async fn send(
         &self,
         payload: impl Into<Payload>,
@@ -67,7 +68,8 @@ impl<S: Store> Queue<S> {
     /// this call. It counts towards the queue's length meanwhile. A duplicate changes no delay.
     ///
     /// # Errors
-    /// [`QueueError::Full`] if the queue is full; see [`QueueError`] for the rest.
+    /// [`QueueError::Full`] if the queue is full, and [`QueueError::DeadLetter`] if a dead letter
+    /// has the name; see [`QueueError`] for the rest.
     pub async fn send_after(
         &self,
         payload: impl Into<Payload>,
@@ -81,6 +83,9 @@ impl<S: Store> Queue<S> {
         if name.is_some()
             && let Some(at) = self.existing(&id).await?
         {
+            if at.state.state() == QueueItemState::Dead {
+                return Err(self.dead_letter(id));
+            }
             return Ok(Sent::of(id, &at, true));
         }
         let delay = match delay {
@@ -154,6 +159,16 @@ impl<S: Store> Queue<S> {
             });
         }
         self.0.informer.record(&id, &at);
+        if outcome == SendOutcome::Dead {
+            return Err(self.dead_letter(id));
+        }
         Ok(Sent::of(id, &at, outcome == SendOutcome::Duplicate))
+    }
+
+    fn dead_letter(&self, id: String) -> QueueError {
+        QueueError::DeadLetter {
+            queue: self.0.name.clone(),
+            id,
+        }
     }
 }

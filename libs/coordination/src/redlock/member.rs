@@ -148,6 +148,12 @@ impl<R: Register<State = MemberState>> Member<R> {
         Some(known.snapshot(state, self.session.clock.now()))
     }
 
+    /// Reads the claim that holds the member, if it answers.
+    pub async fn holding_claim(&self) -> Option<String> {
+        let read = tokio::time::timeout(self.limit, self.register.read()).await;
+        Some(read.ok()?.ok()?.state.holder?.claim)
+    }
+
     /// Reads the member.
     pub async fn refresh(&self) -> Result<MemberSnapshot, MemberError> {
         self.limited(async {

@@ -216,6 +216,14 @@ impl<R: Register<State = MemberState>> RedLock<R> {
         })))
     }
 
+    /// Returns whether a member that answers is held by one of these claims.
+    pub async fn is_held_by(&self, claims: &[String]) -> bool {
+        let members = self.0.members.iter();
+        let holders: FuturesUnordered<_> = members.map(|member| member.holding_claim()).collect();
+        let is_one = |holder: Option<String>| holder.is_some_and(|claim| claims.contains(&claim));
+        holders.map(is_one).any(std::future::ready).await
+    }
+
     /// Acquires the lock if it is free.
     ///
     /// # Errors

@@ -1,4 +1,5 @@
-//! Records the uids of new counters and queues, for clients that may not. The operator runs it.
+//! Keeps the annotations of counters and queues complete, which most clients may not. The operator
+//! runs it.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -14,7 +15,7 @@ use kube::{Api, Client, api::ListParams, core::PartialObjectMeta, runtime::watch
 use quorate_client::{error_chain, watch};
 use tokio::time::sleep;
 
-use super::{LIMIT, Numbered, is_unrecorded, record, warn_unrecorded};
+use super::{LIMIT, Numbered, marks, warn_unrecorded};
 use crate::{CounterState, KubeNamespace, RegisterError, queue::QueueState};
 
 /// The longest delay before a broken watch is retried.
@@ -24,8 +25,9 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// How often a uid is tried to record. The object's next change starts anew.
 const ATTEMPTS: usize = 20;
 
-/// Records the uid of each new counter and queue, forever, in these namespaces or, if there are
-/// none, in all. It needs permission to get, list, watch and patch them.
+/// Records the uid of each new counter and queue, and keeps deploy tools from deleting a used one.
+/// It runs forever, in these namespaces or, if there are none, in all. It needs permission to get,
+/// list, watch and patch them, and to get, create and update counterkeybuckets.
 pub async fn record_uids(client: Client, namespaces: &[String]) {
     let cluster = KubeNamespace::default_of(client);
     let all = namespaces.is_empty().then_some(None);
@@ -64,7 +66,8 @@ async fn record_new<S: Numbered>(cluster: &KubeNamespace, scope: Option<&str>) {
         };
         let (is_due, raw) = match event {
             Ok(Event::Apply(raw) | Event::InitApply(raw)) => (
-                raw.parse().is_ok_and(|new| is_unrecorded(&new.metadata)),
+                raw.parse()
+                    .is_ok_and(|new| marks::are_incomplete(&new.metadata)),
                 raw,
             ),
             Ok(Event::Delete(raw)) => (false, raw),
@@ -101,9 +104,9 @@ async fn record_one<S: Numbered>(
 ) -> String {
     let place = cluster.sibling(&namespace);
     for left in (0..ATTEMPTS).rev() {
-        match record::<S>(&place, &name, LIMIT, is_unrecorded).await {
+        match marks::complete::<S>(&place, &name, LIMIT).await {
             // A conflict is followed by another event.
-            Ok(_) | Err(RegisterError::Conflict) => break,
+            Ok(()) | Err(RegisterError::Conflict) => break,
             Err(error) if left == 0 || matches!(error, RegisterError::Refused(_)) => {
                 warn_unrecorded::<S>(&place, &name, &error);
                 break;

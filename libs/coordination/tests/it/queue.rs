@@ -1,6 +1,7 @@
 //! Tests the queue: its state machine, and handles over a store in memory, in virtual time and with
 //! faults.
 
+mod attempts;
 mod broken;
 mod consumers;
 mod delays;
@@ -336,7 +337,7 @@ async fn released_messages_return_until_the_last_attempt() {
     let store = SimStore::new(queue_state(
         "u",
         DistributedQueueSpec {
-            max_attempts: 3,
+            max_attempts: Some(3),
             ..DistributedQueueSpec::default()
         },
     ));

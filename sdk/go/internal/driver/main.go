@@ -58,9 +58,13 @@ func perform(ctx context.Context, task, name, value string) error {
 		return client.WithLock(ctx, name, work, append(options[value], quorate.Wait(0))...)
 	case "once":
 		job := func(context.Context, quorate.Lock) error { return nil }
-		return show("ran", client.WithLock(ctx, name, job, quorate.Wait(0), quorate.MinHold(time.Hour)))
+		return show("ran", client.WithLock(ctx, name, job, quorate.MinHold(time.Hour)))
 	case "serve":
 		return serve(ctx, name, value)
+	case "outlast":
+		return client.WithLock(ctx, name, func(_ context.Context, lock quorate.Lock) error {
+			return work(ctx, lock)
+		}, quorate.Shared())
 	case "wind-down":
 		return client.WithLock(ctx, name, func(ctx context.Context, lock quorate.Lock) error {
 			return errors.Join(work(ctx, lock), work(context.Background(), lock))
@@ -79,8 +83,19 @@ func perform(ctx context.Context, task, name, value string) error {
 	case "limited":
 		hang := func(ctx context.Context, m quorate.Message) error { return toil(ctx, m.Token) }
 		return client.Queue(name).Limit(time.Second).Work(ctx, hang)
+	case "finish":
+		// The work ends just after the shutdown has begun, and fails if its own context has ended.
+		return client.Queue(name).Work(ctx, func(own context.Context, _ quorate.Message) error {
+			fmt.Println("began")
+			<-ctx.Done()
+			return own.Err()
+		})
 	case "consume":
 		return client.Queue(name).Work(ctx, func(ctx context.Context, m quorate.Message) error {
+			if value == "quiet" {
+				_ = toil(ctx, m.Token)
+				return nil
+			}
 			if value == "slow" {
 				return toil(ctx, m.Token)
 			}

@@ -141,7 +141,7 @@ impl Backend for Memory {
 
     fn queue(&self, name: &str, session: Session) -> Result<Queue<SimStore>, QueueError> {
         let spec = DistributedQueueSpec {
-            max_attempts: 2,
+            max_attempts: Some(2),
             max_length: 20,
             ..DistributedQueueSpec::default()
         };

@@ -24,7 +24,7 @@ use tokio::{net::TcpStream, process::Command, time::Instant};
 use super::{Rivals, start, text};
 use crate::results::{Round, percentile, throughput};
 
-const CLIENTS: [usize; 2] = [1, 8];
+pub const CLIENTS: [usize; 2] = [1, 8];
 /// Java compiles in this time, and Quorate's writers discover each other.
 const WARM_UP: Duration = Duration::from_secs(2);
 /// The rates of the single windows show the spread.
@@ -58,7 +58,7 @@ pub struct Record {
     value: i64,
 }
 
-fn duration() -> Duration {
+pub fn duration() -> Duration {
     WARM_UP + WINDOW * WINDOWS
 }
 
@@ -82,7 +82,17 @@ pub(super) async fn measure(cluster: &Cluster, rivals: &Rivals) -> Result<Vec<Va
                 eprintln!("  {primitive}: {system}, {clients} at once");
                 let records = match &rival {
                     Some(rival) => rival.run(primitive, clients, duration()).await?,
-                    None => quorate(cluster, primitive, clients).await?,
+                    None => {
+                        let name = format!("{primitive}-{clients}");
+                        let load = Load {
+                            primitive,
+                            name: &name,
+                            clients,
+                            payload: "message",
+                        };
+                        load.create(cluster).await?;
+                        library(cluster, load).await?
+                    }
                 };
                 let mut row = evaluate(primitive, system, clients, records)?;
                 row["guarantees"] = json!(guarantees);
@@ -106,7 +116,7 @@ pub fn round_within(records: &[Record], clients: usize, time: &Range<f64>) -> Ro
     round
 }
 
-fn evaluate(
+pub fn evaluate(
     primitive: &str,
     system: &str,
     clients: usize,
@@ -137,20 +147,44 @@ fn evaluate(
     Ok(row)
 }
 
-async fn quorate(cluster: &Cluster, primitive: &str, clients: usize) -> Result<Vec<Record>> {
-    let name = &format!("{primitive}-{clients}");
-    let (admin, params) = (cluster.client().await?, PostParams::default());
-    if primitive == "counter" {
-        let counter = DistributedCounter::new(name, DistributedCounterSpec::default());
-        Api::default_namespaced(admin)
-            .create(&params, &counter)
-            .await?;
-    } else if primitive == "queue" {
-        let queue = DistributedQueue::new(name, DistributedQueueSpec::default());
-        Api::default_namespaced(admin)
-            .create(&params, &queue)
-            .await?;
+/// What the clients of one row repeat.
+#[derive(Clone, Copy)]
+pub struct Load<'a> {
+    pub primitive: &'a str,
+    /// The name of the lock, counter or queue.
+    pub name: &'a str,
+    pub clients: usize,
+    /// The text of each message.
+    pub payload: &'a str,
+}
+
+impl Load<'_> {
+    /// Creates the counter or queue.
+    pub async fn create(self, cluster: &Cluster) -> Result<()> {
+        let (admin, params) = (cluster.client().await?, PostParams::default());
+        if self.primitive == "counter" {
+            let counter = DistributedCounter::new(self.name, DistributedCounterSpec::default());
+            Api::default_namespaced(admin)
+                .create(&params, &counter)
+                .await?;
+        } else if self.primitive == "queue" {
+            let queue = DistributedQueue::new(self.name, DistributedQueueSpec::default());
+            Api::default_namespaced(admin)
+                .create(&params, &queue)
+                .await?;
+        }
+        Ok(())
     }
+}
+
+/// Runs the load through the Rust library.
+pub async fn library(cluster: &Cluster, load: Load<'_>) -> Result<Vec<Record>> {
+    let Load {
+        primitive,
+        name,
+        clients,
+        payload,
+    } = load;
     let connections = try_join_all((0..clients).map(|_| cluster.client())).await?;
     let (begin, is_held) = (Instant::now(), &AtomicBool::new(false));
     let all = connections
@@ -182,7 +216,7 @@ async fn quorate(cluster: &Cluster, primitive: &str, clients: usize) -> Result<V
                 _ => {
                     let queue = Queue::on_object(&namespace, name, session, TTL)?;
                     repeat(client, begin, async || {
-                        queue.send("message", None).await?;
+                        queue.send(payload, None).await?;
                         let message = queue.receive(None, TTL).await?;
                         message
                             .context("a message is missing")?
@@ -197,7 +231,7 @@ async fn quorate(cluster: &Cluster, primitive: &str, clients: usize) -> Result<V
     Ok(try_join_all(all).await?.into_iter().flatten().collect())
 }
 
-async fn repeat(
+pub async fn repeat(
     client: usize,
     begin: Instant,
     operate: impl AsyncFn() -> Result<i64>,
@@ -302,15 +336,20 @@ impl<'a> Rival<'a> {
             &clients.to_string(),
             &time.as_millis().to_string(),
         ]);
-        let output = command.kill_on_drop(true).output().await?;
-        ensure!(
-            output.status.success(),
-            "{kind}: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        let records = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
-        Ok(records.collect::<Result<_, _>>()?)
+        records_of(command).await.context(kind)
     }
+}
+
+/// Runs a program that prints a record of each operation.
+pub async fn records_of(mut command: Command) -> Result<Vec<Record>> {
+    let output = command.kill_on_drop(true).output().await?;
+    ensure!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    let records = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
+    Ok(records.collect::<Result<_, _>>()?)
 }
 
 fn class_path(folder: &Path) -> String {

@@ -15,7 +15,7 @@ use super::{NOW, handle, queue_state};
 async fn dead_and_acknowledged_messages_take_space() {
     let spec = DistributedQueueSpec {
         max_bytes: 1 << 20,
-        max_attempts: 1,
+        max_attempts: Some(1),
         ..DistributedQueueSpec::default()
     };
     let store = SimStore::new(queue_state("u", spec));

@@ -2,6 +2,7 @@
 //! sequences of operations.
 
 use proptest::prelude::*;
+use quorate_coordination::queue::Failure;
 use quorate_coordination::{
     Step,
     queue::{
@@ -34,7 +35,7 @@ fn claim(id: &str, expired: Option<Heartbeat>) -> Claim {
         id: id.into(),
         by: format!("pod-{id}"),
         visibility_seconds: 30,
-        max_attempts: MAX,
+        max_attempts: Some(MAX),
         consumer: "c".into(),
         out_of_turn: false,
         expired,
@@ -129,12 +130,12 @@ fn an_outdated_receipt_reports_the_items_state() {
         assert_eq!(item.acknowledge("1-r"), Step::Answer(Err(by.clone())));
         assert_eq!(item.extend("1-r", 1, 60), Step::Answer(Err(by.clone())));
         assert_eq!(
-            item.release("1-r", MAX, None),
+            item.release("1-r", Some(MAX), Failure::CutOff, None),
             Step::Answer(Err(by.clone()))
         );
     }
     assert!(by.to_string().contains("pod-s has it now (attempt 2)"));
-    let ready = written(first.release("1-r", MAX, Some("not now")));
+    let ready = written(first.release("1-r", Some(MAX), Failure::CutOff, Some("not now")));
     assert_eq!(
         (ready.state(), ready.status.message.as_deref()),
         (QueueItemState::Ready, Some("not now"))
@@ -154,7 +155,7 @@ fn an_outdated_receipt_reports_the_items_state() {
         "the reply was lost"
     );
     assert_eq!(
-        done.release("2-s", MAX, None),
+        done.release("2-s", Some(MAX), Failure::CutOff, None),
         Step::Answer(Err(StaleReason::Acknowledged { by: "pod-s".into() }))
     );
     assert_eq!(
@@ -203,8 +204,8 @@ fn after_its_last_attempt_an_item_is_dead_lettered() {
         item = claimed(&item, id);
     }
     for dead in [
-        written(item.release("3-t", MAX, Some("no such order"))),
-        written(item.expire(&item.heartbeat().unwrap(), MAX)),
+        written(item.release("3-t", Some(MAX), Failure::CutOff, Some("no such order"))),
+        written(item.expire(&item.heartbeat().unwrap(), Some(MAX))),
         written(item.claim(&claim("u", item.heartbeat()))),
     ] {
         assert_eq!(
@@ -226,7 +227,7 @@ fn after_its_last_attempt_an_item_is_dead_lettered() {
             (
                 again.state(),
                 again.status.attempts_before_redrive,
-                again.is_exhausted(MAX)
+                again.is_exhausted(Some(MAX))
             ),
             (QueueItemState::Ready, 3, false)
         );
@@ -238,9 +239,9 @@ fn after_its_last_attempt_an_item_is_dead_lettered() {
         );
     }
     // The limit was lowered while the item was ready.
-    let ready = written(claimed(&fresh("a"), "r").release("1-r", MAX, None));
+    let ready = written(claimed(&fresh("a"), "r").release("1-r", Some(MAX), Failure::CutOff, None));
     let lower = Claim {
-        max_attempts: 1,
+        max_attempts: Some(1),
         ..claim("s", None)
     };
     assert!(
@@ -251,7 +252,8 @@ fn after_its_last_attempt_an_item_is_dead_lettered() {
 #[test]
 fn long_release_reasons_are_truncated() {
     let item = claimed(&fresh("a"), "r");
-    let released = written(item.release("1-r", MAX, Some(&"ä".repeat(5000))));
+    let released =
+        written(item.release("1-r", Some(MAX), Failure::CutOff, Some(&"ä".repeat(5000))));
     assert_eq!(released.status.message.unwrap().chars().count(), 1024);
 }
 
@@ -294,8 +296,8 @@ proptest! {
                 Act::Take => next_of(item.claim(&claim(&id, item.heartbeat()))),
                 Act::Extend(n) => next_of(item.extend(&old(n), item.status.extensions + 1, 10)),
                 Act::Acknowledge(n) => next_of(item.acknowledge(&old(n))),
-                Act::Release(n) => next_of(item.release(&old(n), MAX, None)),
-                Act::Expire => item.heartbeat().and_then(|heartbeat| next_of(item.expire(&heartbeat, MAX))),
+                Act::Release(n) => next_of(item.release(&old(n), Some(MAX), Failure::CutOff, None)),
+                Act::Expire => item.heartbeat().and_then(|heartbeat| next_of(item.expire(&heartbeat, Some(MAX)))),
                 Act::Redrive => next_of(item.redrive()),
             };
             let Some(next) = next else { continue };

@@ -7,7 +7,7 @@ use super::{NOW, handle, queue_state};
 
 fn store() -> SimStore {
     let spec = DistributedQueueSpec {
-        max_attempts: 2,
+        max_attempts: Some(2),
         ..DistributedQueueSpec::default()
     };
     SimStore::new(queue_state("u", spec))

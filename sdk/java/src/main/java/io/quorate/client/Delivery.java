@@ -43,11 +43,11 @@ final class Delivery {
       failure = e;
     }
     Optional<LostException> loss = grant.finish();
-    // Many handlers answer an interrupt by restoring the status and returning unfinished.
+    // Many handlers answer an interrupt by returning unfinished, with or without its status.
     boolean isStopped =
         Thread.currentThread().isInterrupted()
             || failure instanceof InterruptedException
-            || failure != null && lifetime.isClosed();
+            || lifetime.isClosed();
     if (loss.isPresent()) {
       settleLoss(loss.get());
     } else if (isStopped) {

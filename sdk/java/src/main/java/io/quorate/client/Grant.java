@@ -37,6 +37,7 @@ final class Grant {
   private boolean isLost;
   private Thread worker;
   private boolean ownsInterrupt;
+  private boolean hasWorkEnded;
 
   /** How a grant is named and renewed. */
   record Terms(String what, double ttl, double longestPause, Request renewal) {
@@ -161,6 +162,14 @@ final class Grant {
     }
     // A thread for each, so that one which blocks or fails delays no other.
     callbacks.forEach(Threads::start);
+    Threads.after(Math.min(deadline - Time.now(), 0) + terms.ttl() * GRACE, this::reportWork);
+  }
+
+  /** Reports work that still runs when its time for stopping is over. */
+  private synchronized void reportWork() {
+    if (!hasWorkEnded) {
+      Log.error(loss().getMessage() + ", but its work has not stopped, and another may do it too");
+    }
   }
 
   /** Whether an outage has kept the last renewal from succeeding. */
@@ -178,6 +187,7 @@ final class Grant {
    */
   synchronized void detach() {
     worker = null;
+    hasWorkEnded = true;
     Thread thread = INTERRUPTED.remove(this);
     if (thread == Thread.currentThread() && ownsInterrupt) {
       Thread.interrupted();

@@ -10,6 +10,10 @@ final class Log {
     LOGGER.log(System.Logger.Level.WARNING, text);
   }
 
+  static void error(String text) {
+    LOGGER.log(System.Logger.Level.ERROR, text);
+  }
+
   static void error(String text, Throwable cause) {
     LOGGER.log(System.Logger.Level.ERROR, text, cause);
   }

@@ -37,13 +37,12 @@ public final class QuorateLockProvider implements ExtensibleLockProvider {
    * @throws IllegalArgumentException if the scope is blank
    */
   public QuorateLockProvider(QuorateClient client, String scope) {
-    if (scope.isBlank()) {
-      throw new IllegalArgumentException(
-          "the scope of a lock provider must not be blank: pass the name of the application");
-    }
+    this(prefixOf(scope), client);
+  }
+
+  private QuorateLockProvider(String prefix, QuorateClient client) {
     this.client = Objects.requireNonNull(client);
-    // Otherwise the job c of the scope a/b would have the same lock as the job b/c of the scope a.
-    prefix = scope.replace("%", "%25").replace("/", "%2F") + "/";
+    this.prefix = prefix;
   }
 
   /**
@@ -51,9 +50,17 @@ public final class QuorateLockProvider implements ExtensibleLockProvider {
    * share their locks, so that one skips its job while another runs a job of the same name. Prefer
    * {@link #QuorateLockProvider(QuorateClient, String)}.
    */
-  public QuorateLockProvider(QuorateClient client) {
-    this.client = Objects.requireNonNull(client);
-    prefix = "";
+  public static QuorateLockProvider withoutScope(QuorateClient client) {
+    return new QuorateLockProvider("", client);
+  }
+
+  private static String prefixOf(String scope) {
+    if (scope.isBlank()) {
+      throw new IllegalArgumentException(
+          "the scope of a lock provider must not be blank: pass the name of the application");
+    }
+    // Otherwise the job c of the scope a/b would have the same lock as the job b/c of the scope a.
+    return scope.replace("%", "%25").replace("/", "%2F") + "/";
   }
 
   @Override
@@ -98,7 +105,7 @@ public final class QuorateLockProvider implements ExtensibleLockProvider {
 
     private void expire() {
       if (!isOver.getAndSet(true) && held.isHeld()) {
-        Log.warn(
+        Log.error(
             "job %s has run for longer than lockAtMostFor, so its lock is released"
                 .formatted(lockConfiguration.getName()));
         release();
