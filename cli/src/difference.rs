@@ -7,8 +7,11 @@ mod public_text;
 
 use std::{collections::BTreeSet, time::Duration};
 
-use quorate_crds::head::{Bundle, BundleFile, hex};
-use quorate_resolve::masked::MaskedFiles;
+use quorate_crds::{
+    DistributedConfig,
+    head::{Bundle, BundleFile, hex},
+};
+use quorate_resolve::{masked::MaskedFiles, workload::aligned};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use similar::{ChangeTag, TextDiff};
@@ -65,7 +68,16 @@ pub enum FileChange {
     Unchanged,
 }
 
-pub(crate) fn compare_files(older: &Bundle, newer: &Bundle) -> Vec<FileDiff> {
+/// Compares two revisions of a config. A workload's source is the same under each hashed name.
+pub(crate) fn compare_revisions(
+    config: &DistributedConfig,
+    older: &Bundle,
+    newer: &Bundle,
+) -> Vec<FileDiff> {
+    compare_files(&aligned(&config.spec, older, newer), newer)
+}
+
+fn compare_files(older: &Bundle, newer: &Bundle) -> Vec<FileDiff> {
     let paths: BTreeSet<&String> = older.files.keys().chain(newer.files.keys()).collect();
     let masked = [older, newer].map(MaskedFiles::of);
     let compare =

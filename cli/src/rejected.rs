@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::{
     cluster::Cluster,
-    difference::{FileChange, FileDiff, compare_files, files_text},
+    difference::{FileChange, FileDiff, compare_revisions, files_text},
     format::{Style, Tone, printable, printable_line},
     revision_store,
 };
@@ -66,7 +66,7 @@ impl RejectedChange {
         let read = |number| revision_store::revision(cluster, config, number);
         match tokio::join!(read(old), read(new)) {
             (Ok(Some(old)), Ok(Some(new))) => {
-                self.files = compare_files(&old.bundle, &new.bundle);
+                self.files = compare_revisions(config, &old.bundle, &new.bundle);
                 (self.files).retain(|file| file.change != FileChange::Unchanged);
             }
             (Err(error), _) | (_, Err(error)) => {

@@ -37,6 +37,8 @@ pub const IN_USE: [(&str, &str); 5] = [
     ("argocd.argoproj.io/compare-options", "IgnoreExtraneous"),
     ("kustomize.toolkit.fluxcd.io/prune", "disabled"),
 ];
+/// Argo CD's annotation with the number of the wave in which it applies an object.
+pub const SYNC_WAVE: &str = "argocd.argoproj.io/sync-wave";
 /// Label with the role of a Secret: [`KIND_HEAD`], [`KIND_CANDIDATE`] or [`KIND_REVISION`].
 pub const LABEL_KIND: &str = "quorate.io/kind";
 /// Value of [`LABEL_KIND`] on the head.
@@ -306,4 +308,12 @@ pub fn counter_register(counter: &str) -> String {
 #[must_use]
 pub fn lock_register(lock: &str) -> String {
     format!("lock.{lock}")
+}
+
+/// The wave that a value of [`SYNC_WAVE`] stands for.
+#[must_use]
+pub fn sync_wave(annotation: Option<&str>) -> i32 {
+    annotation
+        .and_then(|text| text.trim().parse().ok())
+        .unwrap_or_default()
 }

@@ -49,6 +49,8 @@ elseif accepted.status == "False" then
   return {status = "Degraded", message = accepted.message or accepted.reason}
 elseif obj.kind == "Deployment" and progressing.reason == "ProgressDeadlineExceeded" then
   return {status = "Degraded", message = progressing.message or progressing.reason}
+elseif accepted.status == "Unknown" then
+  return {status = "Progressing", message = accepted.message or accepted.reason}
 end
 local wait = waits[obj.kind]()
 return {status = wait and "Progressing" or "Healthy", message = wait or ""}

@@ -1,5 +1,5 @@
 # A part of a Flux Kustomization: docs/guides/argo-cd-and-flux.md. The expressions replace the
-# built-in checks of these kinds, and differ from them only by the condition quorate.io/Accepted.
+# built-in checks of workloads, and differ from them only by the condition quorate.io/Accepted.
 spec:
   wait: true    # without it, Flux evaluates no health check
   healthCheckExprs:
@@ -7,7 +7,7 @@ spec:
     kind: Deployment
     inProgress: &unsettled >-
       !has(status.observedGeneration) || has(metadata.deletionTimestamp) ||
-      status.?conditions.orValue([]).exists(c, c.type == 'quorate.io/Accepted' && c.status == 'False') &&
+      status.?conditions.orValue([]).exists(c, c.type == 'quorate.io/Accepted' && c.status != 'True') &&
       !status.conditions.exists(c, c.?reason.orValue('') == 'ProgressDeadlineExceeded')
     failed: status.?conditions.orValue([]).exists(c, c.?reason.orValue('') == 'ProgressDeadlineExceeded')
     current: >-
@@ -37,3 +37,12 @@ spec:
       status.?updatedNumberScheduled.orValue(0) >= status.desiredNumberScheduled &&
       status.?numberAvailable.orValue(0) >= status.desiredNumberScheduled &&
       status.numberReady >= status.desiredNumberScheduled
+  # A counter or queue that was restored or created again waits until it is resumed.
+  - apiVersion: quorate.io/v1alpha1
+    kind: DistributedCounter
+    current: >-
+      has(spec.clusterQuorumRef) ||
+      metadata.?annotations[?'quorate.io/uid'].orValue(metadata.uid) == metadata.uid
+  - apiVersion: quorate.io/v1alpha1
+    kind: DistributedQueue
+    current: metadata.?annotations[?'quorate.io/uid'].orValue(metadata.uid) == metadata.uid

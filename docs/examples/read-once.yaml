@@ -35,7 +35,6 @@ metadata:
   name: report
   annotations:
     quorate.io/protect: "true"
-    quorate.io/copied: secret/report-files
     quorate.io/bake-time: 10s
 spec:
   replicas: 2

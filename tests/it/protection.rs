@@ -8,6 +8,7 @@ mod canary;
 mod choices;
 mod evidence;
 mod first_copies;
+mod gitops;
 mod governance;
 mod outputs;
 mod releases;

@@ -32,7 +32,7 @@ the operator's Service says whether protection is on, or names the last such Job
 {{- range $kind := without $.Values.workloads.kinds "Rollout" }}
 {{- range $workload := (lookup "apps/v1" $kind $namespace "").items }}
 {{- range dig "status" "conditions" list $workload }}
-{{- if eq .type "quorate.io/Accepted" }}
+{{- if and (eq .type "quorate.io/Accepted") (eq .status "False") }}
 {{- $hasFailed := has .reason (list "PodsFailing" "ReleaseFailed") }}
     {{ $kind }} {{ $workload.metadata.namespace }}/{{ $workload.metadata.name }}:
 {{- if and $hasFailed (eq $kind "Deployment") $workload.spec.minReadySeconds }} its halted release now goes on.

@@ -57,7 +57,14 @@ webhooks:
     service: {namespace: {{ .Release.Namespace }}, name: {{ $name }}, port: {{ .Values.injection.webhook.port }}, path: /await-status}
   rules:
   - {apiGroups: [quorate.io], apiVersions: ["*"], resources: [distributedconfigs], operations: [UPDATE], scope: Namespaced}
+  {{- if .Values.protection.enabled }}
+  - {apiGroups: [apps], apiVersions: [v1], resources: [deployments], operations: [UPDATE], scope: Namespaced}
+  {{- end }}
   matchConditions:
+  - name: is-a-config-or-keeps-a-failed-template
+    expression: >-
+      request.kind.kind != 'Deployment' || oldObject.metadata.?annotations[?'quorate.io/failed-template'].hasValue() &&
+      dyn(object.spec).template == dyn(oldObject.spec).template
   {{- with .Values.operator.namespaces }}
   - name: is-served
     expression: {{ printf "request.namespace in %s" (toJson .) | quote }}

@@ -6,7 +6,7 @@ use quorate_resolve::difference::unvalidated;
 
 use crate::{
     cluster::Cluster,
-    difference::{FileChange, FileDiff, compare_files},
+    difference::{FileChange, FileDiff, compare_revisions},
     exit::{CliError, Result},
     protection::{self, Inventory},
     resolver::resolve,
@@ -22,7 +22,7 @@ pub async fn difference(cluster: &Cluster, config: &DistributedConfig) -> Result
     let Some((head, written)) = head.zip(Box::pin(files(cluster, config)).await?) else {
         return Ok(Vec::new());
     };
-    let mut files = compare_files(&head.bundle, &written);
+    let mut files = compare_revisions(config, &head.bundle, &written);
     files.retain(|file| file.change != FileChange::Unchanged);
     Ok(files)
 }
@@ -48,5 +48,8 @@ async fn files(cluster: &Cluster, config: &DistributedConfig) -> Result<Option<B
             "you may not read all ConfigMaps and Secrets of the workload",
         ));
     }
-    Ok(Some(sources.content(spec).bundle))
+    let content = sources.content(spec);
+    Ok(Some(
+        content.until_rollout(config).unwrap_or(content).bundle,
+    ))
 }

@@ -7,7 +7,7 @@ use serde::Serialize;
 use crate::{
     cluster::Cluster,
     commands::watch::ConfigTarget,
-    difference::{FileDiff, compare_files, files_text},
+    difference::{FileDiff, compare_revisions, files_text},
     exit::{CliError, Exit, Result},
     format::Style,
     options::{self, Side},
@@ -160,7 +160,7 @@ pub(super) async fn read_revision(
 }
 
 fn compare(config: &DistributedConfig, older: &Head, newer: &Head) -> RevisionDiff {
-    let files = compare_files(&older.bundle, &newer.bundle);
+    let files = compare_revisions(config, &older.bundle, &newer.bundle);
     RevisionDiff {
         namespace: config.namespace().unwrap_or_default(),
         name: config.name_any(),

@@ -14,7 +14,7 @@ use crate::{
         files::{self, ManifestText},
         locate,
         objects::{Finding, Manifests, Object},
-        pod_checks,
+        pod_checks, protected,
         warnings::{self, Lines, Subject},
     },
     options,
@@ -29,6 +29,8 @@ use crate::{
 pub struct LintReport {
     /// The number of checked configs.
     pub configs: usize,
+    /// The number of checked workloads and namespaces that have `quorate.io/protect`.
+    pub protected: usize,
     /// All problems, sorted by file and line.
     pub problems: Vec<Diagnostic>,
     /// Parts that are valid, but probably not meant. Warnings do not change the exit code.
@@ -54,12 +56,15 @@ pub struct Diagnostic {
 /// Runs the command.
 ///
 /// # Errors
-/// Fails when a file cannot be read, or no file has a config.
+/// Fails when a file cannot be read, or no file has a config or a protected workload.
 pub fn run(printer: Printer, namespace: &str, options: &options::LintArgs) -> Result {
     let texts = files::read_tree(&options.manifests.filename, options.recursive)?;
     let (report, notes) = check_with_pods(&texts, namespace, options.allow_missing);
-    if report.configs == 0 && report.problems.is_empty() {
-        return Err(CliError::not_found("the files have no DistributedConfig"));
+    if report.configs + report.protected == 0 && report.problems.is_empty() {
+        note_warnings(&report);
+        return Err(CliError::not_found(
+            "the files have no DistributedConfig, and no workload with quorate.io/protect",
+        ));
     }
     for text in &notes {
         note(text);
@@ -80,7 +85,9 @@ pub fn check_with_pods(
     allow_missing: bool,
 ) -> (LintReport, Vec<String>) {
     let (mut report, notes) = check(texts, namespace, allow_missing);
-    let found = pod_checks::check(&Manifests::of(texts, namespace), allow_missing);
+    let manifests = Manifests::of(texts, namespace);
+    let mut found = pod_checks::check(&manifests, allow_missing);
+    report.protected = protected::check(&manifests, namespace, &mut found);
     for (all, more) in [
         (&mut report.problems, found.problems),
         (&mut report.warnings, found.warnings),
@@ -142,6 +149,7 @@ pub fn check(
     };
     let report = LintReport {
         configs: manifests.configs().count(),
+        protected: 0,
         problems: sorted(findings),
         warnings: sorted(warnings),
     };
@@ -356,6 +364,12 @@ fn violation_finding(object: &Object, violation: &Violation) -> Finding {
 #[must_use]
 pub fn text(style: Style, report: &LintReport) -> String {
     let configs = count(report.configs, "config", "configs");
+    let protected = count(report.protected, "protected object", "protected objects");
+    let configs = match (report.configs, report.protected) {
+        (_, 0) => configs,
+        (0, _) => protected,
+        _ => format!("{configs} and {protected}"),
+    };
     let problems = match report.problems.len() {
         0 => style.paint(Tone::Good, "no problems"),
         number => style.paint(Tone::Bad, &count(number, "problem", "problems")),

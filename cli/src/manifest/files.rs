@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use super::folders;
 use crate::exit::{CliError, Result};
 
 /// The size limit of one file.
@@ -41,9 +42,9 @@ pub fn read_tree(names: &[PathBuf], is_recursive: bool) -> Result<Vec<ManifestTe
                 text: text("<stdin>", io::stdin().lock())?,
             });
         } else if name.is_dir() {
-            for path in manifests_in(name, is_recursive)? {
-                texts.push(file(&path)?);
-            }
+            let paths = manifests_in(name, is_recursive)?;
+            let all = paths.iter().map(|path| file(path)).collect::<Result<_>>()?;
+            texts.extend(folders::only_manifests(all));
         } else {
             texts.push(file(name)?);
         }

@@ -8,10 +8,13 @@
 pub mod crd;
 mod examples;
 pub mod files;
+mod folders;
 pub mod locate;
 pub mod objects;
 pub mod pod_checks;
 pub mod pods;
+pub mod protected;
 pub mod rollout_checks;
 pub mod warnings;
+mod waves;
 pub mod yaml;

@@ -20,7 +20,7 @@ use serde_json::Value;
 use super::{
     objects::{Finding, Foreign, Manifests, Object},
     pods::{CONFIGS, Template, account, names, volume_annotation, volume_source},
-    rollout_checks,
+    rollout_checks, waves,
 };
 use crate::format::some_of;
 
@@ -71,6 +71,7 @@ pub fn check(manifests: &Manifests, allow_missing: bool) -> PodFindings {
             .iter()
             .flat_map(|config| rollout_checks::of(object, config, &beside));
         found.warnings.extend(warnings);
+        found.warnings.extend(waves::of(object, &beside));
     }
     if !allow_missing && !templates.is_empty() {
         let configs = checker.configs.iter();

@@ -18,7 +18,7 @@ use quorate_crds::{
 use quorate_protection::{Level, Settings};
 use quorate_resolve::{
     Keys,
-    workload::{Content, Found, MAX_SOURCES, Source, Use, uses_within},
+    workload::{Content, Found, MAX_SOURCES, Owner, Source, Use, uses_within},
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -173,7 +173,7 @@ pub struct Stored {
     pub keys: Arc<Keys>,
     /// The keys in a ConfigMap's `binaryData`.
     pub binary_keys: Vec<String>,
-    pub has_controller: bool,
+    pub owner: Option<Owner>,
     /// Whether it has `reloader.stakater.com/match: "true"`.
     pub is_matched_by_reloader: bool,
     /// Whether it has `reloader.stakater.com/ignore: "true"`.
@@ -193,14 +193,13 @@ impl Stored {
     }
 
     fn of(object: &impl ResourceExt, keys: Keys) -> Self {
-        let mut owners = object.owner_references().iter();
         let is_marked = |key| (object.annotations().get(key)).is_some_and(|value| value == "true");
         Self {
             keys: Arc::new(keys),
             binary_keys: Vec::new(),
             is_matched_by_reloader: is_marked("reloader.stakater.com/match"),
             is_ignored_by_reloader: is_marked("reloader.stakater.com/ignore"),
-            has_controller: owners.any(|owner| owner.controller == Some(true)),
+            owner: Owner::among(object.owner_references()),
         }
     }
 }
@@ -241,7 +240,7 @@ impl Inventory {
         let mut content = Content::of(workload, &uses, |source| {
             self.stored.get(source).map(|stored| Found {
                 keys: &stored.keys,
-                has_controller: stored.has_controller,
+                owner: stored.owner,
             })
         });
         for (source, stored) in &self.stored {

@@ -74,10 +74,14 @@ fn merge(object: &mut Value, patch: &Value) {
 }
 
 /// Adds the condition of a workload whose change was taken back.
-fn taken_back(mut workload: Value) -> Value {
+fn taken_back(workload: Value) -> Value {
+    with_accepted(workload, "False")
+}
+
+fn with_accepted(mut workload: Value, status: &str) -> Value {
     let conditions = &mut workload["status"]["conditions"];
     let mut all = conditions.as_array().cloned().unwrap_or_default();
-    all.push(json!({"type": ACCEPTED_CONDITION, "status": "False", "reason": "RolledBack", "message": MESSAGE}));
+    all.push(json!({"type": ACCEPTED_CONDITION, "status": status, "reason": "RolledBack", "message": MESSAGE}));
     *conditions = all.into();
     workload
 }
@@ -144,10 +148,63 @@ fn flux_judges_other_workloads_as_it_does_by_itself() {
 fn flux_waits_while_a_workload_is_not_accepted_and_never_fails_for_that() {
     for (kind, patch, _, without) in BUILT_IN {
         let expected = without.replace("Current", "InProgress");
+        for status in ["False", "Unknown"] {
+            let health = flux(&with_accepted(workload(kind, patch), status));
+            assert_eq!(health, expected, "{kind} {patch}");
+        }
+    }
+}
+
+#[test]
+fn the_components_have_the_checks_of_the_examples() {
+    let root = quorate_harness::cluster::root();
+    let checks = [
+        ("argocd-health", &["quorate.io_DistributedConfig"][..]),
+        (
+            "argocd-health-coordination",
+            &[
+                "quorate.io_ClusterQuorum",
+                "quorate.io_DistributedCounter",
+                "quorate.io_DistributedQueue",
+            ],
+        ),
+        (
+            "argocd-health-workloads",
+            &["apps_Deployment", "apps_StatefulSet", "apps_DaemonSet"],
+        ),
+    ];
+    let mut data = json!({});
+    for (file, kinds) in checks {
+        let check =
+            std::fs::read_to_string(root.join(format!("docs/examples/{file}.lua"))).unwrap();
+        for kind in kinds {
+            data[format!("resource.customizations.health.{kind}")] = check.clone().into();
+        }
+    }
+    let flux: Value = serde_yaml::from_str(FLUX).unwrap();
+    for (file, content) in [
+        (
+            "argocd/argocd-cm",
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "argocd-cm"}, "data": data}),
+        ),
+        ("argocd/values", json!({"configs": {"cm": data}})),
+        (
+            "flux/health",
+            json!({"apiVersion": "kustomize.toolkit.fluxcd.io/v1", "kind": "Kustomization", "metadata": {"name": "any"}, "spec": flux["spec"]}),
+        ),
+    ] {
+        let path = root.join(format!("gitops/{file}.yaml"));
+        let text = format!(
+            "# Generated: see gitops/README.md.\n{}",
+            serde_yaml::to_string(&content).unwrap()
+        );
+        if std::env::var_os("QUORATE_UPDATE").is_some() {
+            std::fs::write(&path, &text).unwrap();
+        }
         assert_eq!(
-            flux(&taken_back(workload(kind, patch))),
-            expected,
-            "{kind} {patch}"
+            std::fs::read_to_string(path).unwrap(),
+            text,
+            "run with QUORATE_UPDATE=1"
         );
     }
 }
@@ -195,6 +252,20 @@ mod readers {
         assert_eq!(answers.len(), BUILT_IN.len());
         for ((kind, patch, expected, _), (health, _)) in BUILT_IN.iter().zip(answers) {
             assert_eq!(health, *expected, "{kind} {patch}");
+        }
+    }
+
+    #[test]
+    fn argo_cd_waits_for_a_pending_change_but_hides_no_failure() {
+        let pending = BUILT_IN
+            .iter()
+            .map(|(kind, patch, ..)| with_accepted(workload(kind, patch), "Unknown"));
+        for ((kind, patch, without, _), (health, _)) in BUILT_IN.iter().zip(argo_cd(pending)) {
+            assert_eq!(
+                health,
+                without.replace("Healthy", "Progressing"),
+                "{kind} {patch}"
+            );
         }
     }
 

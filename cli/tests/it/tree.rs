@@ -61,3 +61,64 @@ fn a_tree_is_checked_without_its_secrets() {
         );
     }
 }
+
+/// Lints a folder with these files. Returns the exit code and the output.
+fn lint_folder(files: &[(&str, &str)]) -> (i32, String) {
+    let root = tempfile::tempdir().unwrap();
+    for (name, text) in files {
+        fs::write(root.path().join(name), text).unwrap();
+    }
+    let mut plugin = Command::new(env!("CARGO_BIN_EXE_kubectl-quorate"));
+    plugin.args(["lint", "-f", "."]).current_dir(root.path());
+    let output = plugin.output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    (output.status.code().unwrap(), text)
+}
+
+#[test]
+fn the_annotation_alone_is_checked_beside_the_files_of_kustomize() {
+    let deployment = include_str!("../../../docs/examples/gitops/deployment.yaml");
+    for (value, code, part) in [
+        (r#""true""#, 0, "1 protected object checked, no problems"),
+        ("releases", 0, "no problems"),
+        (r#""ture""#, 3, r#"is "ture", so nothing is protected"#),
+        ("true", 3, "in quotes"),
+    ] {
+        let (found, text) = lint_folder(&[
+            ("web.yaml", &deployment.replace(r#""true""#, value)),
+            ("kustomization.yaml", "patches: [{path: patch.yaml}]"),
+            ("patch.yaml", "{apiVersion: v1, kind: ConfigMap, data: 1}"),
+            ("values.yaml", "port: 80"),
+        ]);
+        assert!(found == code && text.contains(part), "{value}: {text}");
+    }
+}
+
+#[test]
+fn a_config_in_an_earlier_wave_gets_a_warning_unless_a_job_needs_it() {
+    let wave = |wave: i8| format!("annotations: {{argocd.argoproj.io/sync-wave: '{wave}'}}");
+    let reader = |kind: &str, at: i8| {
+        format!(
+            "---\n{{apiVersion: apps/v1, kind: {kind}, metadata: {{name: web, {}}}, spec: {{template: \
+             {{metadata: {{annotations: {{quorate.io/config: web}}}}, spec: {{containers: [{{name: a}}]}}}}}}}}\n",
+            wave(at)
+        )
+    };
+    for (own, job, is_warned) in [
+        (-1, None, true),
+        (0, None, false),
+        (-2, Some(-1), false),
+        (-2, Some(1), true),
+    ] {
+        let config = format!(
+            "{{apiVersion: quorate.io/v1alpha1, kind: DistributedConfig, metadata: {{name: web, {}}}, \
+             spec: {{layers: [{{name: a, inline: {{port: 80}}}}], files: [{{path: app.yaml}}]}}}}\n",
+            wave(own)
+        );
+        let job = job.map(|at| reader("Job", at)).unwrap_or_default();
+        let all = config + &reader("Deployment", 0) + &job;
+        let (code, text) = lint_folder(&[("all.yaml", &all)]);
+        let found = (code, text.contains("before Deployment web in wave 0"));
+        assert_eq!(found, (0, is_warned), "{own}: {text}");
+    }
+}

@@ -5,7 +5,7 @@ use cel::Context;
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, DistributedConfigSpec, Transition, names};
 
-use crate::{Bundle, Notes, Problem, ProblemKind, Provenance, Tree, file_rules, rules};
+use crate::{Bundle, Notes, Problem, ProblemKind, Provenance, Tree, file_rules, rules, workload};
 
 /// Names a change by the hashes of the published and of the new files.
 #[must_use]
@@ -81,6 +81,7 @@ pub(crate) fn denials(
     [old, new]: [&Bundle; 2],
     notes: &Notes,
 ) -> Vec<Problem> {
+    let old = &*workload::aligned(&config.spec, old, new);
     let denial = |reason: &str| denial(config, reason);
     let mut denials = Vec::new();
     let [before, now] = [old, new]

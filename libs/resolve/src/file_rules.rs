@@ -32,7 +32,11 @@ pub fn check(
         let lacks = |part| {
             format!("validation names the file {path}, which {part} lacks; correct the path")
         };
-        if spec.files_from.is_empty() {
+        if spec.workload.is_some() {
+            unknown.push(format!(
+                "validation names the file {path}, which no ConfigMap or Secret of the workload has; correct the path"
+            ));
+        } else if spec.files_from.is_empty() {
             unknown.push(lacks("spec.files"));
         } else if !bundle.files.contains_key(path) {
             // The key may come later.

@@ -180,7 +180,7 @@ async fn of_workload(
             ..key.clone()
         }),
     };
-    let configs: Vec<_> = workload.configs.iter().map(neighbour).collect();
+    let configs: Vec<_> = workload.state.configs.iter().map(neighbour).collect();
     let facts = Facts {
         configs: &configs,
         helm_history: &Box::pin(helm_history(operator, &key, workload)).await,

@@ -81,7 +81,7 @@ impl Inspection<'_> {
             return Ok(desired);
         };
         let now = store.clock.now();
-        let found = accidents::find([&old, &survey], now);
+        let found = accidents::find(&config.spec, [&old, &survey], now);
         if found.is_empty() {
             return Ok(desired);
         }

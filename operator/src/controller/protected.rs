@@ -24,8 +24,9 @@ use crate::{
     Operator,
     apply::ApplyError,
     compat,
-    observe::{ReadError, pods},
+    observe::{ReadError, fetch, pods},
     protection::{self, Holder, restored::Running},
+    revisions,
 };
 
 /// The content that is to be published, or why there is none.
@@ -69,8 +70,7 @@ impl Protected<'_> {
                 present = keep_copies(choices, &present, published.paths())
                     .map_or(present, |kept| content(&kept));
             }
-            let past = (&*workload, self.snapshot.head());
-            let present = self.sources.salted_for(&key.namespace, present, past);
+            let present = Box::pin(self.salted(present, &workload)).await?;
             Box::pin(self.of_workload(&workload, &present, &mut peer)).await?
         } else {
             let reason = format!("spec.workload: {} does not exist", choices.reference());
@@ -89,6 +89,41 @@ impl Protected<'_> {
             store.queue.add(waiting);
         }
         Ok(outcome)
+    }
+
+    /// Salts the content. A Secret that the pods read directly, and that is copied by default, is
+    /// left out until something else replaces them.
+    async fn salted(
+        &self,
+        present: Content,
+        workload: &ObservedWorkload,
+    ) -> Result<Content, RunError> {
+        let (namespace, head) = (Key::of(self.config).namespace, self.snapshot.head());
+        let salted = |content| {
+            self.sources
+                .salted_for(&namespace, content, (workload, head))
+        };
+        let (running, present) = (
+            present.until_rollout(self.config).map(salted),
+            salted(present),
+        );
+        let Some((running, head)) = running.zip(head) else {
+            return Ok(present);
+        };
+        let (hash, version) = (present.bundle.hash(), workload.current());
+        if hash == head.hash || version.and_then(|version| version.hash()) == Some(&hash) {
+            return Ok(present);
+        }
+        if running.bundle.hash() == head.hash {
+            return Ok(running);
+        }
+        let read = revisions::head::observe(&self.operator.client, self.config).await;
+        let published = read
+            .map_err(ReadError::Head)?
+            .1
+            .ok_or(ApplyError::Conflict)?;
+        let is_unchanged = Comparison::new(&running, &published, &workload.uses).is_alike();
+        Ok(if is_unchanged { running } else { present })
     }
 
     async fn of_workload(
@@ -148,6 +183,8 @@ impl Protected<'_> {
         Box::pin(running.note_plain_pods(self.snapshot.head(), &findings, is_blocked)).await;
         findings.behind_pin = (self.config.spec.pin.as_ref()).map(|_| present.bundle.hash());
         findings.template = Some(workload.template.clone());
+        findings.is_template_refused =
+            Box::pin(self.is_template_refused(workload, present, &findings)).await?;
         let written = |source: &Source| Some(findings.writes.get(source)?.at);
         findings.outdated_by = status::outdating_sources(present, &inputs, written);
         let is_baking = self.snapshot.baking_since().is_some();
@@ -159,8 +196,29 @@ impl Protected<'_> {
         ));
         findings.warnings.extend(warnings);
         let writers = store.output_writers(&key.namespace, self.sources);
-        status::add_output_writers(&mut findings, &workload.reference, writers);
+        status::add_output_writers(&mut findings, writers);
         Ok((desired, findings))
+    }
+
+    /// Whether the template has brought a change that is refused. The watch of a source may lag
+    /// behind that of the workload, so a consistent read must show that it is not corrected yet.
+    async fn is_template_refused(
+        &self,
+        workload: &ObservedWorkload,
+        present: &Content,
+        findings: &Findings,
+    ) -> Result<bool, RunError> {
+        let Some(source) = status::refused_with_template(workload, present, findings) else {
+            return Ok(false);
+        };
+        if (workload.shown.as_ref()).is_some_and(|shown| shown.fails(&workload.template)) {
+            return Ok(true);
+        }
+        let source = source.within(&Key::of(self.config).namespace);
+        let stored = fetch(&self.operator.client, &source)
+            .await
+            .map_err(ReadError::Head)?;
+        Ok(stored.resource_version.as_deref() == self.sources.version(&source).resource_version())
     }
 
     /// What the pods run is the first revision, so that the sources have something to go back to.
@@ -181,7 +239,15 @@ impl Protected<'_> {
                 findings,
             ));
         }
-        self.screen(present.clone(), &present.bundle).await
+        let (desired, findings) = self.screen(present.clone(), &present.bundle).await?;
+        // Without a first revision nothing would be protected. The next run holds every change.
+        let is_of_rule = |problem: &Problem| problem.kind == ProblemKind::RuleInvalid;
+        Ok(match desired {
+            Err(problems) if problems.0.iter().all(is_of_rule) => {
+                (Ok(Desired::new(present.bundle.clone(), None)), findings)
+            }
+            desired => (desired, findings),
+        })
     }
 
     /// Nothing is held of content that the workload `has_returned` to.

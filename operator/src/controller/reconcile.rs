@@ -151,11 +151,14 @@ async fn take_steps(
         let limits = status::restart_limits(config, templates);
         run.findings.warnings.extend(limits);
     }
-    (run.findings.warnings).extend(status::live_outputs(&operator.store.delivery(config)));
+    run.findings.later_wave = super::sync_order::later_wave(&operator.store, config, &run);
     attempt.step("counting pods, and writing events and status");
     // Before the status, so that no moment falls between the two.
     let next_overdue_pod = starting_pods::next_change(&operator.store, config);
-    let next = finish(operator, config, &mut run, access.as_ref()).await?;
+    let next = match super::sync_order::time_for_successor(&operator.store, config, &run) {
+        Some(wait) => Some(wait),
+        None => finish(operator, config, &mut run, access.as_ref()).await?,
+    };
     attempt.step("checking the pods of the last rollback");
     let mend = victims::mend(operator, config, &run.snapshot);
     let next_mending = yielding(operator, &key, Box::pin(mend)).await;

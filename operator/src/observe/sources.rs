@@ -295,7 +295,7 @@ where
         resource_version: object.resource_version(),
         uid: object.uid(),
         keys: Some(Arc::new(Keys::from(&object))),
-        has_controller: (object.owner_references().iter()).any(|of| of.controller == Some(true)),
+        owner: quorate_resolve::workload::Owner::among(object.owner_references()),
         changed: SourceChange::of(&object, &source.kind.to_string()),
         write: SourceWrite::of(&object),
         binary_keys: None,

@@ -194,7 +194,7 @@ fn take_status_from_watch(store: &Store, key: &Key) -> bool {
 /// Whether a Deployment has only counted its pods anew, in the midst of a rollout.
 fn has_only_other_counts(known: &ObservedWorkload, new: &Template) -> bool {
     let is_under_way =
-        |state: &Template| !state.is_uniform && !state.lacks_pods && !state.marks.has_verdict;
+        |state: &Template| !state.is_uniform && !state.lacks_pods && !state.marks.has_failed;
     known.reference.kind == WorkloadKind::Deployment
         && new.uid == known.state.uid
         && new.version > known.state.version

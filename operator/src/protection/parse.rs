@@ -23,9 +23,6 @@ use crate::{observe::deploy_tools, workloads::template};
 /// The most differences that are named of a version.
 const MAX_DIFFERENCES: usize = 8;
 
-/// The most configs that are named of a pod template.
-const MAX_CONFIGS: usize = 16;
-
 /// Reads a workload, without its versions.
 pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<ObservedWorkload> {
     let pruned = Raw::<()>::new(json).ok()?;
@@ -50,7 +47,6 @@ pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<O
         uses: uses_within(pods, &object),
         shares_a_volume: shares_a_volume(pods),
         restart_cost: RestartCost::of(reference.kind, &object),
-        configs: read_configs(pods),
         batch: pacing::batch([&object, &object]),
         managed_entry: pacing::managed_entry(&object),
         current_revision: object["status"]["currentRevision"]
@@ -62,13 +58,6 @@ pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<O
         deployer: deploy_tools::deployer(&object["metadata"]),
         shown: verdict::shown(&object),
     })
-}
-
-fn read_configs(pods: &Value) -> Vec<String> {
-    let listed = pods["metadata"]["annotations"][names::LABEL_CONFIG].as_str();
-    let names = listed.unwrap_or_default().split(',').map(str::trim);
-    let names = names.filter(|name| !name.is_empty()).take(MAX_CONFIGS);
-    names.map(|name| format!("{name:.63}")).collect()
 }
 
 fn template_write(workload: &Value) -> Option<LastWrite> {

@@ -38,11 +38,14 @@ impl Layout {
         let (view, mut layout) = (View::new(bundle, uses, present), Self::default());
         for source in view.sources() {
             let is_optional = uses.get(source).is_some_and(|usage| !usage.is_required);
+            let is_read_directly = present.relayed.contains(source);
             match view.origin(source) {
                 Some(name) if name != source => {
                     drop(layout.renamed.insert(name.clone(), source.clone()));
                 }
-                None if is_optional => drop(layout.absent.insert(source.clone())),
+                None if is_optional && !is_read_directly => {
+                    layout.absent.insert(source.clone());
+                }
                 _ => {}
             }
         }

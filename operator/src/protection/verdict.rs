@@ -1,6 +1,7 @@
 //! Shows a verdict in the status of a workload, where people and deploy tools look.
 //!
-//! Every kind gets a condition of Quorate's own. A Deployment whose release has failed also gets
+//! Every kind gets a condition of Quorate's own, which is `Unknown` while a change is under way, and
+//! `False` after a failure. A Deployment whose release has failed also gets
 //! `Progressing` with the reason `ProgressDeadlineExceeded`, the only failure that kubectl, Argo CD
 //! and kstatus all know. Its controller would overwrite that, or leave it for the next template.
 //! So admission keeps it for the failed template, and drops it in the first write for another.
@@ -41,6 +42,7 @@ pub fn shown(workload: &Value) -> Option<ShownVerdict> {
         reason: text("reason"),
         message: text("message"),
         failed_template: failed.filter(|_| fails).map(str::to_owned),
+        is_pending: own["status"] == "Unknown",
     })
 }
 
@@ -93,7 +95,11 @@ fn with_verdict(
     all.extend(verdict.map(|verdict| {
         made(
             ACCEPTED_CONDITION,
-            "False",
+            if verdict.is_pending {
+                "Unknown"
+            } else {
+                "False"
+            },
             &verdict.reason,
             &verdict.message,
         )
@@ -169,6 +175,7 @@ mod tests {
             reason: "ReleaseFailed".into(),
             message: "it crashed".into(),
             failed_template: Some(identify(pod_template(&failed)).digest()),
+            is_pending: false,
         };
         failed["status"]["conditions"] =
             with_verdict([&failed, &failed], Some(&verdict), Timestamp::UNIX_EPOCH).into();

@@ -65,7 +65,7 @@ fn waits(workload: &ObservedWorkload) -> bool {
 
 /// What the end of its verdict exposes a workload to.
 fn exposure(workload: &ObservedWorkload) -> Option<&'static str> {
-    let verdict = workload.shown.as_ref()?;
+    let verdict = workload.shown.as_ref().filter(|shown| !shown.is_pending)?;
     let are_pods_failing = verdict.reason == Reason::PodsFailing.as_str();
     let is_halted = waits(workload) && (are_pods_failing || verdict.failed_template.is_some());
     Some(if is_halted {

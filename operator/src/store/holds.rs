@@ -49,6 +49,15 @@ impl Store {
         }
     }
 
+    /// Records whether a config waits for the successor of a source, and returns for how long it
+    /// has.
+    pub fn awaits_successor(&self, key: &Key, is_waiting: bool) -> Option<Duration> {
+        let mut inner = self.lock();
+        let since = &mut inner.live_entry(key)?.awaits_successor;
+        *since = is_waiting.then(|| since.unwrap_or_else(Instant::now));
+        since.map(|since| since.elapsed())
+    }
+
     /// Records which of a config's sources have vanished, and returns for how long these have.
     pub fn vanished_for(&self, key: &Key, sources: &[String]) -> Duration {
         let mut inner = self.lock();

@@ -188,6 +188,8 @@ struct ConfigEntry {
     unshown_account: Option<Arc<Account>>,
     verdict: Verdict,
     vanished: Option<(Vec<String>, Instant)>,
+    /// Since when the status waits for the successor of a deleted source.
+    awaits_successor: Option<Instant>,
     failures: Option<Failures>,
     /// When an operator has last written its status.
     reported_at: Option<jiff::Timestamp>,

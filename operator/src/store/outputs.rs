@@ -52,7 +52,7 @@ impl Store {
         sources: &SourceSnapshot,
     ) -> BTreeMap<Source, Arc<DistributedConfig>> {
         // An output has a controller, and most workloads have no such source.
-        if sources.controlled.is_empty() {
+        if sources.owners.is_empty() {
             return BTreeMap::new();
         }
         let (inner, mut writers) = (self.lock(), BTreeMap::new());
@@ -66,7 +66,7 @@ impl Store {
                 })
             };
             let written = outputs(config).filter(|source| {
-                sources.controlled.contains(&source.within(namespace)) && !is_taken(source)
+                sources.owners.contains_key(&source.within(namespace)) && !is_taken(source)
             });
             writers.extend(written.map(|source| (source, Arc::clone(config))));
         }

@@ -226,7 +226,7 @@ impl Protections {
         let inner = self.inner.lock();
         let readers = inner.within(&config.namespace).filter(|(_, other)| {
             let workload = other.state.workload.as_ref();
-            workload.is_some_and(|workload| workload.configs.contains(&config.name))
+            workload.is_some_and(|workload| workload.state.configs.contains(&config.name))
         });
         readers.map(|(key, _)| key.clone()).collect()
     }

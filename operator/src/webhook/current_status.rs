@@ -2,8 +2,9 @@
 //!
 //! Helm 4 writes a ConfigMap, applies the unchanged config, and reads its status at once. The
 //! generation has not changed, so it cannot tell that this status is about the change before. The
-//! webhook therefore holds that write until the status is about the present sources. It admits
-//! every request, whatever goes wrong.
+//! webhook therefore holds that write until the status is about the present sources. It does the
+//! same for a failed Deployment that keeps its template, whose correction may be in a ConfigMap. It
+//! admits every request, whatever goes wrong.
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,7 +16,7 @@ use kube::{
     api::{ApiResource, DynamicObject},
 };
 use quorate_client::{ApiError, found};
-use quorate_crds::DistributedConfig;
+use quorate_crds::{DistributedConfig, WorkloadKind, WorkloadRef};
 use quorate_judge::observed::TemplateKind;
 use quorate_resolve::workload::is_name;
 use serde_json::json;
@@ -72,6 +73,21 @@ async fn answer(
         )
     };
     let config = text("namespace").zip(text("name"));
+    let config = match config {
+        Some((namespace, name)) if request["kind"]["kind"] == "Deployment" => {
+            let workload = WorkloadRef {
+                kind: WorkloadKind::Deployment,
+                name,
+            };
+            let configs = holder
+                .operator
+                .store
+                .protections
+                .configs_of(&namespace, &workload);
+            configs.into_iter().next().map(|key| (namespace, key.name))
+        }
+        config => config,
+    };
     let config = config
         .filter(|(namespace, _)| holder.operator.serves(namespace) && request["dryRun"] != true);
     drop(request);

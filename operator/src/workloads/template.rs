@@ -181,12 +181,32 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
     template.remade_below = (template.remakes_old_pods && !template.is_uniform && old_members > 0)
         .then(|| spec.ordinals.start.saturating_add(old_members - 1));
     template.marks = marks(&object, &pods.metadata);
+    template.configs = read_configs(
+        pods.metadata
+            .annotations
+            .get(names::LABEL_CONFIG)
+            .map(String::as_str),
+    );
+    template.sync_wave = names::sync_wave(
+        metadata
+            .annotations
+            .get(names::SYNC_WAVE)
+            .map(String::as_str),
+    );
     template.variables = pods.spec.sources();
     let mut keys = pods.metadata.annotations.keys();
     template.checksum = keys
         .find(|key| key.to_ascii_lowercase().contains("checksum"))
         .map(|key| format!("{key:.100}"));
     Some(template)
+}
+
+/// The first configs in a pod template's annotation.
+fn read_configs(listed: Option<&str>) -> Vec<String> {
+    const MAX_CONFIGS: usize = 16;
+    let names = listed.unwrap_or_default().split(',').map(str::trim);
+    let names = names.filter(|name| !name.is_empty()).take(MAX_CONFIGS);
+    names.map(|name| format!("{name:.63}")).collect()
 }
 
 /// Reads the marks of a workload that may not be stored yet.
@@ -207,13 +227,15 @@ fn marks(workload: &Object, pods: &Metadata) -> Marks {
     let settings = Settings::read(|name| {
         [metadata, pods].map(|holder| holder.annotations.get(name).map(String::as_str))
     });
-    let is_verdict = |condition: &Condition| condition.r#type == names::ACCEPTED_CONDITION;
+    let mut conditions = status.conditions.iter().flatten();
+    let verdict = conditions.find(|condition| condition.r#type == names::ACCEPTED_CONDITION);
     let has_stamp = pods.annotations.contains_key(names::STAMP);
     Marks {
         protect: settings.level,
         settings: digest_of_settings(&settings.spec),
         keeps_its_pods: spec.update_strategy.r#type == "OnDelete",
-        has_verdict: status.conditions.iter().flatten().any(is_verdict),
+        has_verdict: verdict.is_some(),
+        has_failed: verdict.is_some_and(|verdict| verdict.status == "False"),
         has_controller: metadata.owner_references.iter().any(|of| of.controller),
         may_wait: (has_stamp && spec.min_ready_seconds > 0)
             || metadata.annotations.contains_key(names::LOWERED),

@@ -176,7 +176,7 @@ async fn references_follow_a_prefix_or_lint_warns() {
     let fixture = shared().await;
     let env = namespace(&fixture.cluster);
     let examples = root().join("docs/examples");
-    let references = examples.join("kustomize/eu/references.yaml");
+    let references = root().join("gitops/references/references.yaml");
     fs::copy(references, env.path("references.yaml")).unwrap();
     let app = fs::read_to_string(examples.join("before-import.yaml")).unwrap();
     let metadata = "labels: {app: web, quorate.io/inject: \"true\"}

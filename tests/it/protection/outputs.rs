@@ -83,23 +83,11 @@ async fn a_config_has_the_verdict_on_its_output() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_mounted_output_secret_needs_its_annotation() {
+async fn a_mounted_output_secret_is_protected() {
     let fixture = fixture().await;
     let env = with_sources(&fixture.cluster);
-    running_on_output(&env, "Secret").await;
-    let warns = |config: &Value| {
-        let warnings = config["status"]["warnings"].to_string();
-        warnings.contains("mounts the output secret/merged whole")
-    };
-    for name in ["app", "deployment-web"] {
-        env.until(name, "the warning", warns).await;
-    }
-    kubectl(
-        &env,
-        "annotate deployment/web quorate.io/copied=secret/merged",
-    )
-    .unwrap();
-    for name in ["app", "deployment-web"] {
-        env.until(name, "no warning", |config| !warns(config)).await;
-    }
+    let first = running_on_output(&env, "Secret").await;
+    set_mode(&env, "bad");
+    report(&env, &new_pod(&env, "web", &[&first]).await, false);
+    env.reason("app", "OutputRejected").await;
 }

@@ -341,7 +341,7 @@ pub(super) fn with_kubelet<T: Send>(env: &TestEnv<'_>, command: impl FnOnce() ->
 }
 
 /// Writes a chart whose Deployment has a checksum of its ConfigMap, and returns its folder.
-fn chart_with(env: &TestEnv<'_>, spec: &Value, has_config: bool) -> String {
+pub(super) fn chart_with(env: &TestEnv<'_>, spec: &Value, has_config: bool) -> String {
     let (chart, mode) = (env.path("chart"), "{{ .Values.mode }}");
     fs::create_dir_all(chart.join("templates")).unwrap();
     let mut web = hurried("Deployment", "web");

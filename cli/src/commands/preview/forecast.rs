@@ -18,7 +18,7 @@ use super::{
 use crate::{
     cluster::Cluster,
     commands::{diff::read_revision, lint::output_problem},
-    difference::{FileChange, compare_files},
+    difference::{FileChange, compare_revisions},
     exit::{CliError, Exit, Result},
     format::printable,
     printer::note,
@@ -242,7 +242,11 @@ fn compare(preview: &mut Preview, config: &DistributedConfig, head: Option<&Head
     );
     (preview.effect, preview.message) = effect(config, head, &hash, &format!("revision {number}"));
     preview.outcome = effect(config, head, &hash, "the published revision").1;
-    preview.files = compare_files(head.map_or(&Bundle::default(), |head| &head.bundle), files);
+    preview.files = compare_revisions(
+        config,
+        head.map_or(&Bundle::default(), |head| &head.bundle),
+        files,
+    );
 }
 
 /// Compares what the known sources give now with what they would give.
@@ -283,7 +287,11 @@ fn compare_known_parts(preview: &mut Preview, old: Option<&Resolved>, new: &Reso
         }
         bundle
     };
-    preview.files = compare_files(&old.map(known).unwrap_or_default(), &known(new));
+    preview.files = compare_revisions(
+        &new.side.config,
+        &old.map(known).unwrap_or_default(),
+        &known(new),
+    );
     preview.files.retain(|file| {
         let is_only_secret = has_unknown_secret && file.secret && file.diff.is_none();
         file.change != FileChange::Unchanged && !is_only_secret
@@ -342,7 +350,7 @@ fn accidents(
 ) -> Option<quorate_resolve::Problems> {
     use quorate_resolve::accidents::{Survey, Verdict, find};
     let [old, new] = bundles.map(|bundle| Survey::of(bundle, None));
-    let found = find([&old, &new], jiff::Timestamp::now());
+    let found = find(&config.spec, [&old, &new], jiff::Timestamp::now());
     let Verdict { denials, warnings } = Verdict::of(config, sources, &found, true);
     for warning in warnings {
         note(&crate::format::printable(&format!("warning: {warning}")));

@@ -87,6 +87,7 @@ pub async fn expand(
         sources.keys.insert(reference, keys);
     }
     let content = inventory.content(protected);
+    let content = content.until_rollout(config).unwrap_or(content);
     match content.problems.first() {
         Some(problem) => Err(CliError::failed(problem.to_string())),
         None => Ok(Side {

@@ -97,6 +97,10 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &ProtectArgs) -> 
     let chosen = chosen.unwrap_or_else(|| settings.choices(workload, level));
     let inventory = Inventory::read(cluster, &object).await?;
     let content = inventory.content(&chosen);
+    let running = config
+        .as_ref()
+        .and_then(|config| content.until_rollout(config));
+    let content = running.unwrap_or(content);
     let row = |(source, usage)| source_row(source, usage, &inventory, &content);
     let sources: Vec<SourceRow> = inventory.uses.iter().map(row).collect();
     let added_time = AddedTime::of(workload.kind, &object, &spec);

@@ -1,5 +1,5 @@
 resources: [../base]
-configurations: [references.yaml]
+components: [../../../../gitops/references]
 secretGenerator:
 - {name: db, namespace: shop, literals: [user=web]}
 patches:

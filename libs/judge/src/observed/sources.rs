@@ -1,9 +1,6 @@
 //! The ConfigMaps, Secrets and other configs that a config reads.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use jiff::Timestamp;
 use kube_core::ResourceExt;
@@ -13,7 +10,7 @@ use quorate_resolve::workload::origin;
 use quorate_resolve::{
     Keys, SourceKind, SourceRef, Sources,
     shared::SharedRef,
-    workload::{Content, Found, Source, Use, copies, is_name},
+    workload::{Content, Found, Owner, Source, Use, copies, is_name},
 };
 
 use super::ObservedWorkload;
@@ -34,8 +31,8 @@ pub struct SourceSnapshot {
     pub fixed_salting: Option<Salting>,
     /// The uids of the Secrets among them.
     pub secret_uids: BTreeMap<SourceRef, String>,
-    /// The ConfigMaps and Secrets among them that a controller owns.
-    pub controlled: BTreeSet<SourceRef>,
+    /// The controllers that own ConfigMaps and Secrets among them.
+    pub owners: BTreeMap<SourceRef, Owner>,
     /// The last write of each ConfigMap and Secret.
     pub writes: BTreeMap<SourceRef, SourceWrite>,
     /// What each config has published whose files are read.
@@ -103,7 +100,7 @@ impl SourceSnapshot {
             let source = source.within(namespace);
             Some(Found {
                 keys: self.content.keys.get(&source)?.as_deref()?,
-                has_controller: self.controlled.contains(&source),
+                owner: self.owners.get(&source).copied(),
             })
         });
         for source in uses.keys() {
@@ -245,8 +242,8 @@ pub struct SourceContent {
     pub keys: Option<Arc<Keys>>,
     /// Its last change.
     pub changed: Option<SourceChange>,
-    /// Whether a controller owns it.
-    pub has_controller: bool,
+    /// The controller that owns it.
+    pub owner: Option<Owner>,
     /// Its last write.
     pub write: Option<SourceWrite>,
     /// The keys of a ConfigMap's `binaryData`, if it has any.
@@ -312,8 +309,8 @@ impl SourceContent {
         snapshot.content.keys.insert(source.clone(), keys);
         snapshot.versions.insert(source.clone(), self.version());
         snapshot
-            .controlled
-            .extend(self.has_controller.then(|| source.clone()));
+            .owners
+            .extend(self.owner.map(|owner| (source.clone(), owner)));
         (snapshot.writes).extend(self.write.map(|write| (source.clone(), write)));
         snapshot.add_write(source, self.changed.as_ref());
         (snapshot.binary_keys).extend(self.binary_keys.clone().map(|keys| (source.clone(), keys)));

@@ -108,6 +108,10 @@ pub struct Template {
     pub remade_below: Option<i64>,
     /// What a workload says about its protection.
     pub marks: Marks,
+    /// The configs that the sidecar of a workload's pods follows.
+    pub configs: Vec<String>,
+    /// Its sync wave in Argo CD.
+    pub sync_wave: i32,
     /// The objects that a workload's containers take variables from.
     pub variables: Vec<(OutputKind, String)>,
     /// The name of a checksum annotation in a workload's template.
@@ -124,8 +128,10 @@ pub struct Marks {
     pub settings: Option<u64>,
     /// Whether its strategy is `OnDelete`.
     pub keeps_its_pods: bool,
-    /// Whether its status shows a verdict.
+    /// Whether its status shows a verdict, or a change that is under way.
     pub has_verdict: bool,
+    /// Whether that verdict is a failure.
+    pub has_failed: bool,
     /// Whether a controller owns it.
     pub has_controller: bool,
     /// Whether its template has a stamp, and it has `minReadySeconds`.
@@ -188,7 +194,11 @@ impl Template {
     #[must_use]
     pub fn weight(&self) -> usize {
         let variables = self.variables.iter().map(|(_, name)| name);
-        let names = self.configs().chain(variables).chain(&self.checksum);
+        let names = self
+            .configs()
+            .chain(&self.configs)
+            .chain(variables)
+            .chain(&self.checksum);
         768 + self.selector.len() + names.map(|name| 64 + name.len()).sum::<usize>()
     }
 }

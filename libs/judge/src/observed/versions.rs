@@ -40,8 +40,6 @@ pub struct ObservedWorkload {
     pub shares_a_volume: bool,
     /// What it loses while its pods are replaced.
     pub restart_cost: RestartCost,
-    /// The configs that its sidecars read.
-    pub configs: Vec<String>,
     /// A Deployment's `minReadySeconds`, unless the field is somebody else's.
     pub wait: Option<Wait>,
     /// How many pods a Deployment replaces at once.
@@ -80,6 +78,16 @@ pub struct ShownVerdict {
     pub message: String,
     /// The digest of a Deployment's template, if deploy tools are to fail for it.
     pub failed_template: Option<String>,
+    /// Whether a change is under way, and nothing has failed.
+    pub is_pending: bool,
+}
+
+impl ShownVerdict {
+    /// Whether deploy tools fail for this template.
+    #[must_use]
+    pub fn fails(&self, template: &TemplateId) -> bool {
+        self.failed_template == Some(template.digest())
+    }
 }
 
 /// Identifies a pod template.

@@ -9,7 +9,7 @@ use quorate_crds::{
 };
 use quorate_resolve::workload::{Content, Live, MAX_SOURCES, Source};
 
-use super::{Independence, LackingSource};
+use super::{Independence, LackingSource, LaterWave};
 use crate::observed::{LastWrite, TemplateId};
 
 /// The findings of one reconcile.
@@ -47,6 +47,10 @@ pub struct Findings {
     pub origins: BTreeMap<String, String>,
     /// The pod template that was judged.
     pub template: Option<TemplateId>,
+    /// Whether that template has brought a change that is invalid, or an accident.
+    pub is_template_refused: bool,
+    /// A reader of the config that Argo CD applies only when the config is healthy.
+    pub later_wave: Option<LaterWave>,
     /// The sources whose changes are not published.
     pub waiting: Vec<String>,
     /// The certificates that pods have.

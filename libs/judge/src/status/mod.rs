@@ -27,6 +27,7 @@ mod sources;
 mod starts;
 mod unstarted;
 mod waiting;
+mod waves;
 mod withheld;
 
 use jiff::Timestamp;
@@ -60,11 +61,11 @@ pub use health::with_health;
 pub use independence::{Independence, ValueState};
 pub use nodes::node_warning;
 pub use notices::Notice;
-pub use outputs::{add_output_writers, live_outputs, with_rejected_outputs};
+pub use outputs::{add_output_writers, with_rejected_outputs};
 pub use pod_specs::with_releases;
 pub use protection::{
-    on_workload, reference, refusal_event, with_leftovers, with_restart, workload_event,
-    workload_verdict,
+    on_workload, reference, refusal_event, refused_with_template, with_leftovers, with_restart,
+    workload_event, workload_verdict,
 };
 pub use restart_limits::restart_limits;
 pub use returns::RETURNED;
@@ -75,6 +76,7 @@ pub use sources::{
 };
 pub use starts::start_warnings;
 pub use unstarted::{with_start_command, with_waiting_pods};
+pub use waves::{LaterWave, wave_of};
 pub use withheld::withheld;
 
 /// The limit for a condition's message, in bytes.

@@ -11,7 +11,7 @@ use quorate_crds::{
     Account, ChangeOutcome, DistributedConfig, OutputStatus, WorkloadChange, WorkloadRef,
     WorkloadState as State,
 };
-use quorate_resolve::workload::{Live, Source};
+use quorate_resolve::workload::Source;
 
 use super::{
     ConditionSet, Findings,
@@ -26,9 +26,6 @@ use crate::{
         outputs::{observed_version, source_of},
     },
 };
-
-/// The limit for the warnings about live outputs in a status.
-const MAX_WARNINGS: usize = 8;
 
 /// How far a workload has come with an output, from the least to the most urgent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -243,43 +240,11 @@ pub fn with_rejected_outputs(
     }
 }
 
-/// Warns a config of the Secrets among its outputs that a protected workload reads without copies.
-#[must_use]
-pub fn live_outputs(delivery: &Delivery) -> Vec<String> {
-    let by_default = Live::Rotated.to_string();
-    let all = delivery.output_readers.iter().flat_map(|reader| {
-        delivery.outputs.iter().map(source_of).filter_map(|source| {
-            let reason = reader
-                .status
-                .as_ref()?
-                .live_sources
-                .get(&source.to_string())?;
-            let workload = reader.spec.workload.as_ref()?.reference();
-            (reason.starts_with(&by_default)).then(|| live_output(&workload, &source))
-        })
-    });
-    all.take(MAX_WARNINGS).collect()
-}
-
-fn live_output(workload: &WorkloadRef, source: &Source) -> String {
-    format!(
-        "{workload} mounts the output {source} whole, so a change of it restarts no pod and is not \
-         tried: add it to that workload's annotation quorate.io/copied, or to quorate.io/live if \
-         its pods reload it"
-    )
-}
-
 /// Adds to the findings of a protected workload which configs write its sources.
 pub fn add_output_writers(
     findings: &mut Findings,
-    workload: &WorkloadRef,
     writers: BTreeMap<Source, Arc<DistributedConfig>>,
 ) {
-    let live = findings.sources.iter().flat_map(|content| &content.live);
-    let live =
-        live.filter(|(source, reason)| **reason == Live::Rotated && writers.contains_key(*source));
-    let warnings = live.map(|(source, _)| live_output(workload, source));
-    findings.warnings.extend(warnings.take(MAX_WARNINGS));
     for (source, writer) in writers {
         if let Some(write) = findings.writes.get_mut(&source) {
             write.tool = Tool::Other(format!("dcfg/{}", writer.name_any()));

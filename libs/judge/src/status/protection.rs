@@ -4,11 +4,12 @@ use jiff::Timestamp;
 use k8s_openapi::api::{core::v1::ObjectReference, events::v1::Event};
 use quorate_crds::{
     DistributedConfig, FailedRelease, PodCounts, RestartState, RestartStatus, RolledBack,
-    WorkloadRef, head::Head,
+    WorkloadChange, WorkloadKind, WorkloadRef, head::Head,
 };
+use quorate_resolve::workload::{Content, Source};
 
 use super::{
-    ConditionSet, Findings,
+    ConditionSet, Findings, LackingSource,
     account::{self, Told},
     conditions::{reconciling, stalled},
     count,
@@ -21,8 +22,9 @@ use crate::{
     decide::{
         delivery::{halt, strays::Strays},
         facts::{RolloutInputs, Times, Traits, words::name_list},
+        sources::Hold,
     },
-    observed::ShownVerdict,
+    observed::{ObservedWorkload, ShownVerdict, TemplateId},
 };
 
 /// The reason of a Deployment's verdict by which the chart's webhook selects its status.
@@ -124,6 +126,33 @@ pub(super) fn leak(head: &Head, inputs: &RolloutInputs) -> Option<String> {
     Some(format!("new pods still get traffic {why}: {names}"))
 }
 
+/// A source whose refused change has come with a Deployment's present template, in one deploy.
+#[must_use]
+pub fn refused_with_template<'a>(
+    workload: &ObservedWorkload,
+    present: &Content,
+    findings: &'a Findings,
+) -> Option<&'a Source> {
+    let deploy = workload.template_write.as_ref()?;
+    let is_refused = |lacking: &&LackingSource| {
+        // What is missing may still arrive.
+        lacking.hold == Some(Hold::Unfit) && !present.incomplete.contains(&lacking.source)
+    };
+    let came_with_it = |lacking: &&LackingSource| {
+        findings.writes.get(&lacking.source).is_some_and(|write| {
+            // The tool's time also moves when it changes another field of the workload.
+            let template_age = write.at.duration_since(workload.template_seen_at).as_secs();
+            write.tool == deploy.tool && write.at <= deploy.at && template_age < Times::WATCH_LAG
+        })
+    };
+    let brought = findings
+        .lacking
+        .iter()
+        .filter(is_refused)
+        .find(came_with_it)?;
+    (workload.reference.kind == WorkloadKind::Deployment).then_some(&brought.source)
+}
+
 /// What the workload itself is to show, while its pods do not run what was applied.
 #[must_use]
 pub fn workload_verdict(
@@ -138,8 +167,32 @@ pub fn workload_verdict(
     let rollback =
         (state.rolled_back.as_ref()).or(on_second_try.map(|rejected| &rejected.rollback));
     let told_failure = failure.filter(|failure| failure.told_at.is_some());
+    let refused_template = findings
+        .template
+        .as_ref()
+        .filter(|_| findings.is_template_refused);
+    let failed_template = (told_failure.map(|failure| failure.template.clone()))
+        .or_else(|| refused_template.map(TemplateId::digest));
+    // A rollback no longer counts when all its sources have been written again.
+    let keeps_change_out = on_second_try.is_some()
+        || (findings.lacking.iter()).any(|lacking| lacking.hold == Some(Hold::Rejected));
+    let is_corrected = !keeps_change_out && !findings.lacking.is_empty();
+    let has_failure =
+        failure.is_some() || failed_template.is_some() || (rollback.is_some() && !is_corrected);
+    if told.is_pending && !has_failure {
+        let subject = account.change.as_ref().map(WorkloadChange::subject);
+        return Some(ShownVerdict {
+            reason: Reason::RolloutProgressing.as_str().to_owned(),
+            message: truncated(
+                &format!("Quorate: {} has yet to pass its trial", subject?),
+                MAX_NOTE_BYTES,
+            ),
+            failed_template: None,
+            is_pending: true,
+        });
+    }
     let reason = match () {
-        () if told_failure.is_some() => RELEASE_FAILED,
+        () if failed_template.is_some() => RELEASE_FAILED,
         () if failure.is_some() => Reason::PodsFailing.as_str(),
         () if conditions.reason == Reason::Pinned && !findings.lacking.is_empty() => {
             Reason::Pinned.as_str()
@@ -158,7 +211,8 @@ pub fn workload_verdict(
     Some(ShownVerdict {
         reason: reason.to_owned(),
         message: truncated(&format!("Quorate: {message}"), MAX_NOTE_BYTES),
-        failed_template: told_failure.map(|failure| failure.template.clone()),
+        failed_template,
+        is_pending: false,
     })
 }
 

@@ -198,8 +198,10 @@ pub fn workload_warnings(
     let uncopied = (live().filter(|(_, reason)| reason.is_unwanted()))
         .map(|(source, reason)| format!("{source} is not protected, because {reason}"));
     let is_renewed = |(source, reason): &(&Source, &Live)| {
-        matches!(reason, Live::Certificate | Live::Rotated)
-            && findings.outdated_by.contains_key(source)
+        matches!(
+            reason,
+            Live::Certificate | Live::Rotated | Live::UntilRollout
+        ) && findings.outdated_by.contains_key(source)
     };
     let outdated = live().filter(is_renewed).map(|(source, _)| {
         format!(

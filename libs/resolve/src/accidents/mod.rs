@@ -19,7 +19,7 @@ use self::{
 };
 use crate::{
     Problem, SourceKind, SourceRef, Sources, Syntax, change, files_from, limits::MAX_WARNINGS,
-    notes::warning,
+    notes::warning, workload,
 };
 
 pub use survey::{Served, Survey};
@@ -54,7 +54,13 @@ pub fn are_possible(spec: &DistributedConfigSpec) -> bool {
 
 /// Returns the accidents of a change.
 #[must_use]
-pub fn find([old, new]: [&Survey; 2], now: Timestamp) -> Vec<Accident> {
+pub fn find(
+    spec: &DistributedConfigSpec,
+    [old, new]: [&Survey; 2],
+    now: Timestamp,
+) -> Vec<Accident> {
+    let renamed = workload::renamed(spec, &old.files, &new.files).map(Survey::of_facts);
+    let old = renamed.as_ref().unwrap_or(old);
     let of_file = |(path, facts): (&String, &Facts)| {
         let before = old.files.get(path).filter(|before| !before.is_blank)?;
         let accident = |is_grave, reason| Accident {

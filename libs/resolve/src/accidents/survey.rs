@@ -83,8 +83,12 @@ impl Survey {
             };
             (path.clone(), facts)
         };
+        Self::of_facts(bundle.files.iter().map(facts).collect())
+    }
+
+    pub(super) fn of_facts(files: BTreeMap<String, Facts>) -> Self {
         let mut survey = Self {
-            files: bundle.files.iter().map(facts).collect(),
+            files,
             ..Self::default()
         };
         for (path, facts) in &survey.files {
@@ -102,6 +106,16 @@ impl Survey {
     pub fn has(&self, path: &str, bytes: &[u8]) -> bool {
         let facts = self.files.get(path);
         facts.is_some_and(|facts| facts.digest == <[u8; 32]>::from(Sha256::digest(bytes)))
+    }
+
+    /// The files that lack the syntax of their extension, each with the line of its mistake.
+    pub fn malformed(&self) -> impl Iterator<Item = (&String, usize)> {
+        self.files
+            .iter()
+            .filter_map(|(path, facts)| match facts.form {
+                Form::Malformed(line) if !facts.is_blank => Some((path, line)),
+                _ => None,
+            })
     }
 
     /// The paths of the files.

@@ -5,6 +5,7 @@
 //! `binaryData` has the mode 0644.
 
 mod fields;
+mod identity;
 mod references;
 mod view;
 
@@ -13,6 +14,7 @@ use std::{
     fmt,
 };
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use quorate_crds::{
     DistributedConfig, File, KeyRef, ProtectedWorkload,
     head::{Bundle, BundleFile, MAX_BYTES, Salting},
@@ -21,6 +23,8 @@ use quorate_crds::{
 use crate::{Keys, Problem, ProblemKind, limits::MAX_FILES};
 
 pub use fields::{FieldChange, field_changes, main_changes};
+pub(crate) use identity::renamed;
+pub use identity::{aligned, without_hash};
 pub use references::{Reference, Source, Use, is_name, references, uses, uses_within};
 pub use view::View;
 
@@ -41,8 +45,30 @@ const BINARY_DATA_MODE: u32 = 0o644;
 pub struct Found<'a> {
     /// Its keys.
     pub keys: &'a Keys,
-    /// Whether a controller owns it.
-    pub has_controller: bool,
+    /// The controller that owns it.
+    pub owner: Option<Owner>,
+}
+
+/// The kind of controller that owns a source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Owner {
+    /// A SealedSecret or a config, which only passes on what a person has written.
+    Relay,
+    /// Any other, which may rotate the source every hour.
+    Machine,
+}
+
+impl Owner {
+    /// The controller among the owners of an object.
+    #[must_use]
+    pub fn among(owners: &[OwnerReference]) -> Option<Self> {
+        let controller = owners.iter().find(|owner| owner.controller == Some(true))?;
+        let group = controller.api_version.split('/').next()?;
+        Some(match (group, controller.kind.as_str()) {
+            ("bitnami.com", "SealedSecret") | ("quorate.io", "DistributedConfig") => Self::Relay,
+            _ => Self::Machine,
+        })
+    }
 }
 
 /// Why pods use a source directly.
@@ -56,6 +82,8 @@ pub enum Live {
     Token,
     /// A controller owns the Secret, and kubelet updates its files.
     Rotated,
+    /// The running pods read it directly, and it is not worth a restart of its own.
+    UntilRollout,
     /// It is mounted, and the workload replaces no pod by itself.
     OnDelete,
     /// Quorate delivers it in another way.
@@ -81,6 +109,7 @@ impl fmt::Display for Live {
             Self::Certificate => "certificates are renewed in place",
             Self::Token => "tokens are renewed in place",
             Self::Rotated => "a controller renews it in place",
+            Self::UntilRollout => "it is copied from the workload's next rollout on",
             Self::OnDelete => "the strategy OnDelete would keep its changes from the pods",
             Self::Delivered => "another config delivers it",
             Self::TooLarge => "copies hold at most 1 MiB, 1,024 keys and 64 sources",
@@ -96,6 +125,9 @@ pub struct Content {
     pub bundle: Bundle,
     /// The sources that stay live.
     pub live: BTreeMap<Source, Live>,
+    /// The mounted Secrets of an [`Owner::Relay`] that are copied by default. Pods whose content
+    /// lacks one read it directly.
+    pub relayed: BTreeSet<Source>,
     /// The missing sources and keys without which no pod can start.
     pub problems: Vec<Problem>,
     /// The sources that these problems are about.
@@ -121,7 +153,14 @@ impl Content {
             let excess = (index >= MAX_SOURCES).then_some(Live::TooLarge);
             match (live(workload, source, usage, found).or(excess), found) {
                 (Some(reason), _) => drop(content.live.insert(source.clone(), reason)),
-                (None, Some(Found { keys, .. })) => {
+                (None, Some(Found { keys, owner })) => {
+                    let is_mounted_secret = source.is_secret && !usage.is_read_once;
+                    if is_mounted_secret
+                        && owner == Some(Owner::Relay)
+                        && !asks_for_copy(workload, source)
+                    {
+                        content.relayed.insert(source.clone());
+                    }
                     let mut required = usage.required_keys.iter();
                     if let Some(key) = required.find(|key| !keys.0.contains_key(*key)) {
                         content.lacks(source, &format!("has no key {key:?}"));
@@ -147,6 +186,26 @@ impl Content {
         content
     }
 
+    /// This content without the relayed Secrets that the config's status lists as live, if there
+    /// are any. It is what the pods have until their next rollout.
+    #[must_use]
+    pub fn until_rollout(&self, config: &DistributedConfig) -> Option<Self> {
+        let shown = &config.status.as_ref()?.live_sources;
+        let is_shown = |source: &&Source| shown.contains_key(&source.to_string());
+        let live: BTreeSet<&Source> = self.relayed.iter().filter(is_shown).collect();
+        if live.is_empty() {
+            return None;
+        }
+        let mut content = self.clone();
+        let is_copied = |path: &str| origin(path).is_none_or(|(source, _)| !live.contains(&source));
+        content.bundle.files.retain(|path, _| is_copied(path));
+        let reasons = live
+            .iter()
+            .map(|source| ((*source).clone(), Live::UntilRollout));
+        content.live.extend(reasons);
+        Some(content)
+    }
+
     /// Salts the files.
     #[must_use]
     pub fn salted(mut self, salting: Salting) -> Self {
@@ -170,6 +229,11 @@ impl Content {
         self.problems
             .push(Problem::new(ProblemKind::SourceMissing, reason));
     }
+}
+
+fn asks_for_copy(workload: &ProtectedWorkload, source: &Source) -> bool {
+    let mut entries = workload.copied.iter();
+    entries.any(|entry| entry == ProtectedWorkload::ALL || *entry == source.to_string())
 }
 
 fn live(
@@ -215,7 +279,7 @@ fn renewed_in_place(source: &Source, usage: &Use, found: Found<'_>) -> Option<Li
     {
         Some(Live::Token)
     } else {
-        (found.has_controller && !usage.is_read_once).then_some(Live::Rotated)
+        (found.owner == Some(Owner::Machine) && !usage.is_read_once).then_some(Live::Rotated)
     }
 }
 
@@ -295,6 +359,22 @@ pub fn with_files(config: &DistributedConfig, bundle: &Bundle) -> DistributedCon
     };
     let mut config = config.clone();
     config.spec.files = bundle.files.iter().filter_map(file).collect();
+    if let Some(validation) = &mut config.spec.validation {
+        let transitions = validation
+            .transitions
+            .iter_mut()
+            .filter_map(|of| of.file.as_mut());
+        for path in validation
+            .files
+            .iter_mut()
+            .map(|of| &mut of.path)
+            .chain(transitions)
+        {
+            if let Some(meant) = identity::meant(path, bundle) {
+                *path = meant;
+            }
+        }
+    }
     config
 }
 

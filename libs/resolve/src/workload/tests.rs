@@ -33,11 +33,9 @@ fn content(workload: &Value, all: &[(&str, Keys)]) -> Content {
     let workload = config(workload).spec.workload.unwrap();
     Content::of(&workload, &uses.collect(), |wanted| {
         let (name, keys) = all.iter().find(|(name, _)| source(name) == *wanted)?;
-        let has_controller = name.contains("owned");
-        Some(Found {
-            keys,
-            has_controller,
-        })
+        let owner = name.contains("owned").then_some(Owner::Machine);
+        let owner = owner.or(name.contains("sealed").then_some(Owner::Relay));
+        Some(Found { keys, owner })
     })
 }
 
@@ -116,7 +114,7 @@ fn what_a_pod_cannot_start_without_is_named() {
     let content = Content::of(&workload, &uses(&pod()), |source| {
         (!["init", "env", "replaced"].contains(&source.name.as_str())).then_some(Found {
             keys: &found,
-            has_controller: false,
+            owner: None,
         })
     });
     let problems: Vec<_> = content.problems.iter().map(ToString::to_string).collect();
@@ -195,7 +193,7 @@ fn a_workload_that_replaces_no_pod_keeps_its_mounts_live() {
         let content = Content::of(&choices, &uses_within(&pod(), &workload), |_| {
             Some(Found {
                 keys: &found,
-                has_controller: false,
+                owner: None,
             })
         });
         let live = content
@@ -331,4 +329,99 @@ fn a_revision_resolves_and_unpacks_unchanged() {
     }
     let resolved = crate::resolve(&with_files(&config(&json!({})), &bundle), &sources);
     assert_eq!(resolved.unwrap().hash(), bundle.hash());
+}
+
+fn files_of(all: &[(&str, &str)]) -> Bundle {
+    let all = all
+        .iter()
+        .map(|(name, text)| (*name, keys(&[("app.json", text)])));
+    content(&json!({}), &all.collect::<Vec<_>>()).bundle
+}
+
+#[test]
+fn a_hashed_name_hides_no_accident() {
+    use crate::accidents::{Survey, find};
+    let old = files_of(&[
+        ("configmap/db-7h2k5m9t4b", "[1]"),
+        ("configmap/web-b4t9m5k2h7", "{}"),
+    ]);
+    let new = files_of(&[
+        ("configmap/db-2c8d6f4g5h", "[2]"),
+        ("configmap/web-t9k7h5g2f8", "{"),
+    ]);
+    let [old, new] = [&old, &new].map(|files| Survey::of(files, None));
+    let mut spec = config(&json!({})).spec;
+    let found = find(&spec, [&old, &new], jiff::Timestamp::UNIX_EPOCH);
+    let paths: Vec<_> = found.iter().map(|accident| &accident.path).collect();
+    assert_eq!(paths, ["configmap/web-t9k7h5g2f8/app.json"]);
+    // The paths of any other config are what its author has written.
+    spec.workload = None;
+    assert_eq!(find(&spec, [&old, &new], jiff::Timestamp::UNIX_EPOCH), []);
+}
+
+#[test]
+fn rules_follow_a_source_to_each_hashed_name() {
+    let check = |path: &str, name: &str, text: &str| {
+        let mut config = config(&json!({}));
+        let validation = json!({
+            "files": [{"path": path, "rules": [{"rule": "self.n < 9", "message": "too high"}]}],
+            "transitions": [{"file": path, "rule": "self.n >= oldSelf.n", "message": "it falls"}],
+        });
+        config.spec.validation = serde_json::from_value(validation).unwrap();
+        let old = files_of(&[("configmap/web-b4t9m5k2h7", r#"{"n": 5}"#)]);
+        let (new, mut sources) = (files_of(&[(name, text)]), Sources::default());
+        for (source, keys) in copies(&new) {
+            sources
+                .keys
+                .insert(source.within("shop"), Some(Arc::new(keys)));
+        }
+        let resolved =
+            crate::resolve_observed(&with_files(&config, &new), &sources, Some(&old), &|_| ());
+        resolved
+            .err()
+            .map(|problems| problems.to_string())
+            .unwrap_or_default()
+    };
+    let hashed = "configmap/web-t9k7h5g2f8";
+    for path in [
+        "configmap/web/app.json",
+        "configmap/web-b4t9m5k2h7/app.json",
+    ] {
+        assert_eq!(check(path, hashed, r#"{"n": 6}"#), "");
+        assert!(check(path, hashed, r#"{"n": 9}"#).contains("too high"));
+        assert!(check(path, hashed, r#"{"n": 4}"#).contains("it falls"));
+        let other = check(path, "configmap/web-worker", r#"{"n": 6}"#);
+        assert!(
+            other.contains("no ConfigMap or Secret of the workload"),
+            "{other}"
+        );
+    }
+}
+
+#[test]
+fn a_sealed_secret_is_copied_but_not_for_pods_that_read_it_directly() {
+    let all = [
+        ("secret/owned", keys(&[("a", "1")])),
+        ("secret/sealed", keys(&[("a", "1")])),
+        ("secret/sealed-tls", keys(&[("tls.crt", "")])),
+    ];
+    let present = content(&json!({}), &all);
+    assert_eq!(
+        Vec::from_iter(present.bundle.files.keys()),
+        ["secret/sealed/a"]
+    );
+    let mut config = config(&json!({}));
+    assert_eq!(present.until_rollout(&config), None);
+    let live = &mut config.status.get_or_insert_default().live_sources;
+    live.insert("secret/sealed".into(), String::new());
+    assert!(
+        present
+            .until_rollout(&config)
+            .unwrap()
+            .bundle
+            .files
+            .is_empty()
+    );
+    let asked = content(&json!({"copied": ["secret/sealed"]}), &all);
+    assert_eq!(asked.until_rollout(&config), None);
 }

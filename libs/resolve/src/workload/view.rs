@@ -3,15 +3,12 @@
 //! Pods see neither the name of a source nor the keys that no container gets. So a generator's new
 //! name is a change only by its content, and an unused key is none.
 
-use std::{
-    cmp::Reverse,
-    collections::{BTreeMap, BTreeSet},
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crds::head::{Bundle, BundleFile, hex};
 use sha2::{Digest, Sha256};
 
-use super::{Content, Source, Use, origin};
+use super::{Content, Source, Use, identity::predecessors, origin};
 
 /// The files of one source, by key. A source without keys has one file without a key.
 type Files<'a> = BTreeMap<Option<&'a str>, &'a BundleFile>;
@@ -47,19 +44,8 @@ impl<'a> View<'a> {
             .into_iter()
             .map(|source| (source, source.clone()))
             .collect();
-        let pairs = (new.iter()).flat_map(|new| former.iter().map(move |old| (*new, *old)));
-        let mut pairs: Vec<_> = pairs
-            .filter(|(new, old)| new.is_secret == old.is_secret)
-            .collect();
-        pairs.sort_by_key(|(new, old)| {
-            let is_required = uses.get(new).is_some_and(|usage| usage.is_required);
-            Reverse((likeness(&new.name, &old.name), is_required))
-        });
-        for (new, old) in pairs {
-            if !origins.contains_key(new) && origins.values().all(|taken| taken != old) {
-                origins.insert(new, old.clone());
-            }
-        }
+        let is_required = |source: &Source| uses.get(source).is_some_and(|usage| usage.is_required);
+        origins.extend(predecessors(&new, &former, is_required));
         Self {
             uses,
             files,
@@ -135,13 +121,4 @@ impl<'a> View<'a> {
             (path, file.clone())
         })
     }
-}
-
-/// How many characters two names share at their start, and at their end. Most generators keep the
-/// start.
-fn likeness(one: &str, other: &str) -> (usize, usize) {
-    let is_equal = |(left, right): &(u8, u8)| left == right;
-    let start = one.bytes().zip(other.bytes()).take_while(is_equal).count();
-    let end = one.bytes().rev().zip(other.bytes().rev());
-    (start, end.take_while(is_equal).count())
 }

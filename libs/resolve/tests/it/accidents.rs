@@ -30,7 +30,7 @@ fn survey(files: &[(&str, &str)]) -> Survey {
 /// Asserts that a change has no accident, or one with this text: `grave REASON` or `slight REASON`.
 #[track_caller]
 fn expect(old: &[(&str, &str)], new: &[(&str, &str)], expected: &str) {
-    let found = find([&survey(old), &survey(new)], now());
+    let found = find(&config("{}").spec, [&survey(old), &survey(new)], now());
     let found: String = found
         .iter()
         .map(|one| {
@@ -213,7 +213,7 @@ fn only_warn_lets_an_accident_pass_and_no_secret_key_is_named() {
         .map("m", &[("a.json", b"{")])
         .secret("s", &[("hunter2.json", b"{")]);
     let [old, new] = ["{}", "{"].map(|text| survey(&[("a.json", text), ("hunter2.json", text)]));
-    let accidents = find([&old, &new], now());
+    let accidents = find(&config("{}").spec, [&old, &new], now());
     for (validation, counts) in [("{accidents: Warn}", (0, 2)), ("{}", (2, 0))] {
         let config = config(&format!(
             "{{filesFrom: [{{configMapRef: {{name: m}}}}, {{secretRef: {{name: s}}}}], validation: {validation}}}"

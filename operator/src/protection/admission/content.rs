@@ -228,7 +228,7 @@ impl Admission<'_> {
         let known = self.store.surveys.get(&head.hash);
         let old = known.unwrap_or_else(|| Survey::of(&head.bundle, None).into());
         let new = Survey::of(files, Some(&old));
-        let found = accidents::find([&old, &new], self.store.clock.now());
+        let found = accidents::find(&config.spec, [&old, &new], self.store.clock.now());
         found.iter().any(|accident| accident.is_grave)
     }
 }

@@ -172,7 +172,7 @@ impl Place<'_> {
             let stored = self.namespace.stored(source)?;
             Some(Found {
                 keys: &stored.keys,
-                has_controller: stored.has_controller,
+                owner: stored.owner,
             })
         });
         let mut obstacles = self.obstacles(workload, &spec, &content);

@@ -9,11 +9,11 @@ use quorate_coordination::{
 use quorate_crds::DistributedQueueSpec;
 use tokio::time::Instant;
 
-use super::{NOW, handle, queue_state, seconds};
+use super::{NOW, broken::Broken, handle, queue_state, seconds};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-fn queue(max_attempts: Option<u32>) -> Queue<SimStore> {
+fn queue(max_attempts: Option<u32>) -> Queue<Broken> {
     let spec = DistributedQueueSpec {
         max_attempts,
         ..DistributedQueueSpec::default()
@@ -22,10 +22,7 @@ fn queue(max_attempts: Option<u32>) -> Queue<SimStore> {
 }
 
 /// Fails a message until it is dead. Returns the number of deliveries, and the time of the last.
-async fn exhaust(
-    queue: &Queue<SimStore>,
-    fail: impl AsyncFn(Delivery<SimStore>),
-) -> (usize, Duration) {
+async fn exhaust(queue: &Queue<Broken>, fail: impl AsyncFn(Delivery<Broken>)) -> (usize, Duration) {
     let (began, mut deliveries, mut last) = (Instant::now(), 0, NOW);
     while let Some(got) = queue.receive(None, 3 * HOUR).await.unwrap() {
         (deliveries, last) = (deliveries + 1, began.elapsed());
@@ -37,14 +34,14 @@ async fn exhaust(
 
 async fn exhaust_new(
     max_attempts: Option<u32>,
-    fail: impl AsyncFn(Delivery<SimStore>),
+    fail: impl AsyncFn(Delivery<Broken>),
 ) -> (usize, Duration) {
     let queue = queue(max_attempts);
     queue.send("x", None).await.unwrap();
     exhaust(&queue, fail).await
 }
 
-async fn release(got: Delivery<SimStore>) {
+async fn release(got: Delivery<Broken>) {
     got.release(None).await.unwrap();
 }
 
@@ -73,7 +70,7 @@ async fn a_queue_with_a_number_has_only_so_many_attempts() {
 async fn a_handlers_own_delays_neither_shorten_the_hour_nor_take_the_five_attempts() {
     for (length, expected) in [(30, 121), (7200, 5), (0, 5)] {
         let delay = Delay::try_from(seconds(length)).unwrap();
-        let fail = async |got: Delivery<SimStore>| got.release_after(None, delay).await.unwrap();
+        let fail = async |got: Delivery<Broken>| got.release_after(None, delay).await.unwrap();
         assert_eq!(exhaust_new(None, fail).await.0, expected, "{length}");
     }
 }
@@ -81,10 +78,10 @@ async fn a_handlers_own_delays_neither_shorten_the_hour_nor_take_the_five_attemp
 #[tokio::test(start_paused = true)]
 async fn a_message_that_ends_its_workers_is_set_aside_soon() {
     assert_eq!(exhaust_new(None, async |got| drop(got)).await.0, 5);
-    let exit = async |got: Delivery<SimStore>| got.give_back().await.unwrap();
+    let exit = async |got: Delivery<Broken>| got.give_back().await.unwrap();
     assert_eq!(exhaust_new(None, exit).await.0, 3 + 5);
     // Earlier failures take none of the five.
-    let mixed = async |got: Delivery<SimStore>| {
+    let mixed = async |got: Delivery<Broken>| {
         if got.attempts() <= 7 {
             release(got).await;
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_crds::{ChangeOutcome as Outcome, ChangedSource, RolledBack, WorkloadChange};
-use quorate_resolve::workload::Source;
+use quorate_resolve::workload::{Source, without_hash};
 
 use crate::{
     observed::LastWrite,
@@ -62,8 +62,11 @@ pub(super) fn note_change_cause(
     earlier: &[WorkloadChange],
 ) {
     let has_same_object = |old: &&WorkloadChange| {
-        let is_shared =
-            |source: &ChangedSource| new.sources.iter().any(|of| of.name == source.name);
+        let is_shared = |source: &ChangedSource| {
+            new.sources
+                .iter()
+                .any(|of| without_hash(&of.name) == without_hash(&source.name))
+        };
         old.sources.iter().any(is_shared) || !old.fields.is_empty() && !new.fields.is_empty()
     };
     let mut related = earlier.iter().filter(has_same_object);

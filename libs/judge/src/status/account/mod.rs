@@ -65,6 +65,8 @@ pub struct Told {
     pub without_output: Option<String>,
     /// The time after which the status is outdated, even if nothing happens.
     pub recheck_after: Option<Duration>,
+    /// Whether a workload has a change that goes on by itself, and has yet to pass.
+    pub is_pending: bool,
 }
 
 impl Told {
@@ -169,6 +171,7 @@ impl Builder<'_> {
             conditions,
             without_output,
             recheck_after: None,
+            is_pending: false,
         }
     }
 

@@ -113,21 +113,6 @@ fn an_unwritten_revision_has_no_verdict_yet() {
 }
 
 #[test]
-fn only_an_output_that_is_live_by_default_is_named() {
-    for (reason, count) in [
-        (Live::Rotated, 1),
-        (Live::Chosen, 0),
-        (Live::Certificate, 0),
-    ] {
-        let live = json!({"liveSources": {"secret/merged": reason.to_string()}});
-        assert_eq!(
-            live_outputs(&delivery("Stable", &Value::Null, &live)).len(),
-            count
-        );
-    }
-}
-
-#[test]
 fn the_origin_of_an_output_is_the_object_behind_a_shared_config() {
     let source =
         json!({"name": "dcfg/defaults", "layer": "base", "origins": ["configmap/company"]});

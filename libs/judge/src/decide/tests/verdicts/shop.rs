@@ -98,7 +98,6 @@ impl Shop {
                     ..Template::default()
                 },
                 generation: 1,
-                configs: Vec::new(),
                 shares_a_volume: false,
                 restart_cost: quorate_protection::restart::RestartCost::Nothing,
                 template: TemplateId {

@@ -137,7 +137,11 @@ impl Facts<'_> {
         };
         let next = match (reading.state, reading.about, builder.rollback) {
             (State::TakenBack, About::Rejected, Some(rollback)) => {
-                Some(after_rollback(self.config, subject, rollback))
+                let next = after_rollback(self.config, subject, rollback);
+                Some(match &self.findings.later_wave {
+                    Some(later) => later.add_to(&next, self.config),
+                    None => next,
+                })
             }
             _ => (reading.advice.as_ref())
                 .map(|advice| advice.next_step(&Terms::of(self.config, subject))),

@@ -23,7 +23,7 @@ use crate::{
     status::{
         LackingSource,
         account::{
-            About, Reading,
+            About, Advice, Reading,
             history::{
                 MAX_CHANGES, MAX_NAMES, conclude, note_change_cause, revision_of, roll_back,
                 waiting,
@@ -472,7 +472,12 @@ impl<'a> Changes<'a> {
         if reading.state != WorkloadState::Held {
             return (!sources.is_empty()).then(|| self.new_change(sources, Outcome::Waiting));
         }
-        let index = self.of_sources(&sources).or_else(|| self.add(sources))?;
+        let known = self.of_sources(&sources);
+        // The deletion of a source must not replace the cause of its failure.
+        if let Some(index) = known.filter(|_| reading.advice == Some(Advice::Create)) {
+            return Some(self.changes[index].clone());
+        }
+        let index = known.or_else(|| self.add(sources))?;
         conclude(
             &mut self.changes[index],
             Outcome::Held,

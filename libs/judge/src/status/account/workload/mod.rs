@@ -18,7 +18,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_crds::{
     Account, BakeProgress, ChangeOutcome, ChangedSource, DistributedConfig, PinEffect, PodVersion,
-    RestartStatus, WorkloadChange, WorkloadState, head::Head,
+    RestartState, RestartStatus, WorkloadChange, WorkloadState, head::Head,
 };
 use quorate_resolve::Problems;
 
@@ -29,6 +29,7 @@ pub use self::{
 };
 use super::{About, Advice, Builder, Detail, PinnedSources, Reading, Told, Wait, is_return};
 use crate::{
+    Reason,
     decide::{
         ApplyOutcome,
         delivery::rotation::ServingPods,
@@ -36,7 +37,7 @@ use crate::{
         pods::{Row, Sides, starts, working_times},
         sources::Hold,
     },
-    observed::{GateState, Log, ObservedWorkload, SourceWrite, protections::HelmRevision},
+    observed::{GateState, Log, ObservedWorkload, SourceWrite, Tool, protections::HelmRevision},
     status::{ConditionSet, Findings, LackingSource, count, grounds},
 };
 
@@ -125,9 +126,39 @@ impl Facts<'_> {
             ..builder.begin(subject)
         };
         let has_later_change = (self.lacking()).any(|of| of.hold != Some(Hold::Rejected));
-        builder
-            .finish_with_pods(account, Some(self.head), &self.wait(&reading))
-            .with_stall(&self.config.spec, has_later_change)
+        let told = builder.finish_with_pods(account, Some(self.head), &self.wait(&reading));
+        let is_change = subject.is_some_and(|change| change.outcome != ChangeOutcome::First);
+        Told {
+            is_pending: is_change && self.goes_on_by_itself(&reading),
+            ..told.with_stall(&self.config.spec, has_later_change)
+        }
+    }
+
+    /// Whether the change that the state is about reaches its verdict without anybody's help.
+    fn goes_on_by_itself(&self, reading: &Reading) -> bool {
+        let (state, spec) = (&self.workload.state, &self.config.spec);
+        let has_pod_to_replace =
+            usize::try_from(state.partition).is_ok_and(|kept| kept < state.desired);
+        // Helm may be waiting for this workload, while the change waits for the end of its release.
+        let waits_for_helm = self.lacking().any(|lacking| {
+            let tool = self
+                .findings
+                .writes
+                .get(&lacking.source)
+                .map(|write| &write.tool);
+            lacking.hold == Some(Hold::PendingRelease)
+                && matches!(tool, Some(Tool::Helm | Tool::Flux))
+        });
+        let is_stopped = state.is_paused || spec.suspend || !has_pod_to_replace || waits_for_helm;
+        let awaits_restart =
+            (self.restart).is_some_and(|restart| restart.state == RestartState::Pending);
+        let is_open = match reading.state {
+            WorkloadState::Trying => true,
+            WorkloadState::Waiting => reading.about != About::Pods && reading.advice.is_none(),
+            WorkloadState::RollingOut => awaits_restart || self.is_baking(),
+            _ => false,
+        };
+        is_open && !is_stopped && self.conditions.reason == Reason::RolloutProgressing
     }
 
     /// What the state waits for, if it is a wait.

@@ -1,0 +1,118 @@
+//! Checks `quorate.io/protect`, and what the manifests have of a protected workload's sources.
+
+use quorate_crds::{WorkloadKind, WorkloadRef, names::PROTECT};
+use quorate_protection::{Level, Settings};
+use quorate_resolve::{
+    Sources,
+    accidents::Survey,
+    workload::{Content, Found, origin, uses_within},
+};
+use serde_json::Value;
+
+use super::{
+    objects::{Foreign, Manifests},
+    pod_checks::PodFindings,
+};
+
+const ON_WORKLOAD: &[&str] = &["metadata", "annotations", PROTECT];
+const ON_TEMPLATE: &[&str] = &["spec", "template", "metadata", "annotations", PROTECT];
+const AS_LABEL: &[&str] = &["metadata", "labels", PROTECT];
+
+/// Adds the findings about protection. Returns how many workloads and namespaces ask for it.
+pub fn check(manifests: &Manifests, namespace: &str, found: &mut PodFindings) -> usize {
+    let (sources, mut count) = (manifests.sources().0, 0);
+    for object in &manifests.others {
+        let kind = object.text(&["kind"]);
+        let (places, other_places) = match kind {
+            "Deployment" | "StatefulSet" | "DaemonSet" => {
+                (&[ON_WORKLOAD, ON_TEMPLATE][..], &[AS_LABEL][..])
+            }
+            "Namespace" => (&[AS_LABEL][..], &[ON_WORKLOAD][..]),
+            _ => (&[][..], &[ON_WORKLOAD, ON_TEMPLATE][..]),
+        };
+        for place in places {
+            let Some(value) = value_at(object, place) else {
+                continue;
+            };
+            if value.as_str().and_then(Level::parse).is_none() {
+                let reason = format!(
+                    r#"{PROTECT} is {value}, so nothing is protected: write "true", "releases" or "false", in quotes"#
+                );
+                found.problems.push(object.finding(place, reason));
+            }
+        }
+        for place in other_places
+            .iter()
+            .filter(|place| value_at(object, place).is_some())
+        {
+            let reason = format!(
+                "{PROTECT} has no effect here: it is an annotation of a Deployment, StatefulSet or DaemonSet, and a label of a namespace"
+            );
+            found.warnings.push(object.finding(place, reason));
+        }
+        count += usize::from(places.iter().any(|place| value_at(object, place).is_some()));
+        if let Ok(kind) = kind.parse() {
+            Workload {
+                object,
+                kind,
+                namespace,
+            }
+            .check_sources(manifests, &sources, found);
+        }
+    }
+    count
+}
+
+fn value_at(object: &Foreign, path: &[&str]) -> Option<Value> {
+    let (_, node, exists) = object.node.walk(path);
+    exists.then(|| node.value())
+}
+
+struct Workload<'a> {
+    object: &'a Foreign,
+    kind: WorkloadKind,
+    /// The namespace of objects that name none.
+    namespace: &'a str,
+}
+
+impl Workload<'_> {
+    /// A source that the manifests lack is no mistake, since Secrets rarely are in a repository.
+    fn check_sources(&self, manifests: &Manifests, sources: &Sources, found: &mut PodFindings) {
+        let workload = self.object.node.value();
+        let settings = Settings::of(&workload);
+        if settings.level.is_none_or(|level| level == Level::Off) {
+            return;
+        }
+        let namespace = workload["metadata"]["namespace"]
+            .as_str()
+            .unwrap_or(self.namespace);
+        let reference = WorkloadRef {
+            kind: self.kind,
+            name: String::new(),
+        };
+        let mut uses = uses_within(&workload["spec"]["template"], &workload);
+        uses.retain(|source, _| sources.keys.contains_key(&source.within(namespace)));
+        let content = Content::of(&settings.choices(&reference, Level::Off), &uses, |source| {
+            let keys = sources.keys.get(&source.within(namespace))?.as_deref()?;
+            Some(Found { keys, owner: None })
+        });
+        // Another writer may add the key in the cluster.
+        let lacks = content.problems.iter().map(ToString::to_string);
+        (found.warnings)
+            .extend(lacks.map(|reason| self.object.finding(&["spec", "template"], reason)));
+        for (path, line) in Survey::of(&content.bundle, None).malformed() {
+            let Some((source, Some(key))) = origin(path) else {
+                continue;
+            };
+            if let Some(object) = manifests.find(&source.within(namespace)) {
+                let position = object.key(key).unwrap_or(&object.node).position;
+                let reason = format!(
+                    "key {key:?} is malformed at its line {line}, so {} {} will not get it in the place of a valid file",
+                    self.object.text(&["kind"]),
+                    self.object.text(&["metadata", "name"]),
+                );
+                found.warnings.push(object.finding(position, reason));
+            }
+        }
+    }
+}

@@ -1,0 +1,4 @@
+# The application of docs/guides/argo-cd-and-flux.md.
+resources: [deployment.yaml]
+configMapGenerator:
+- {name: orders, envs: [orders.env]}

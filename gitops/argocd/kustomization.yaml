@@ -1,0 +1,6 @@
+# Adds Quorate's health checks to the installation of Argo CD.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+patches:
+- path: argocd-cm.yaml
+  target: {kind: ConfigMap, name: argocd-cm}

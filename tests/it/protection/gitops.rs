@@ -1,0 +1,282 @@
+//! What deploy tools see of a protected workload, when they write in their own order.
+
+use std::fs;
+
+use quorate_harness::helm::Helm;
+
+use super::{
+    aftermath::{kubectl, plugin},
+    releases::{chart_with, with_kubelet},
+    *,
+};
+
+const HASHES: [&str; 4] = ["b4t9m5k2h7", "t9k7h5g2f8", "2c8d6f4g5h", "7h2k5m9t4b"];
+
+async fn until_accepted(env: &TestEnv<'_>, kind: &str, status: Option<&str>) -> Value {
+    let shows = |of: &Value| condition(of, ACCEPTED_CONDITION)["status"].as_str() == status;
+    let found = (env.cluster).until((kind, &env.namespace, "web"), "the condition", shows);
+    found.await.unwrap()
+}
+
+fn mounting(kind: &str, volume: &Value) -> Value {
+    let (mut web, mut volume) = (hurried(kind, "web"), volume.clone());
+    volume["name"] = json!("files");
+    let mounts = json!([{"name": "files", "mountPath": "/config"}]);
+    web["spec"]["template"]["spec"] = json!({
+        "volumes": [volume], "containers": [{"name": "app", "image": "none", "volumeMounts": mounts}],
+    });
+    web
+}
+
+/// The manifests that Kustomize builds for a file with this text.
+fn generated(commit: usize, text: &str) -> [Value; 2] {
+    let name = format!("app-{}", HASHES[commit]);
+    let metadata = json!({"name": name, "labels": {"from": "git"}});
+    let map = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"app.json": text}});
+    [
+        map,
+        mounting("Deployment", &json!({"configMap": {"name": name}})),
+    ]
+}
+
+/// Prunes and applies as Argo CD does. The operator has run in between.
+async fn sync(env: &TestEnv<'_>, [map, web]: &[Value; 2]) {
+    kubectl(env, "delete configmap -l from=git").unwrap();
+    plugin(env, "watch deployment/web --timeout 2s", 4, "");
+    env.apply(&format!("{map}\n---\n{web}"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_change_shows_from_its_first_moment_until_it_has_passed() {
+    let fixture = fixture().await;
+    for kind in ["deployment", "statefulset"] {
+        let env = with_sources(&fixture.cluster);
+        let mut web = hurried(
+            if kind == "deployment" {
+                "Deployment"
+            } else {
+                "StatefulSet"
+            },
+            "web",
+        );
+        web["metadata"]["annotations"]["quorate.io/settle-time"] = json!("1h");
+        let first = running_as(&env, &web).await;
+        let before = until_accepted(&env, kind, None).await;
+        set_mode(&env, "better");
+        let pending = until_accepted(&env, kind, Some("Unknown")).await;
+        assert_eq!(stamp(&pending), stamp(&before));
+
+        let mut stops = vec![("scale --replicas=0", "scale --replicas=1")];
+        if kind == "deployment" {
+            stops = vec![("rollout pause", "rollout resume")];
+        }
+        for (stop, start) in stops {
+            kubectl(&env, &format!("{stop} {kind}/web")).unwrap();
+            until_accepted(&env, kind, None).await;
+            kubectl(
+                &env,
+                &format!("annotate --overwrite {kind}/web quorate.io/settle-time=1s"),
+            )
+            .unwrap();
+            let is_stamped = |of: &Value| stamp(of) != stamp(&before);
+            let place = (kind, env.namespace.as_str(), "web");
+            env.cluster
+                .until(place, "the stamp", is_stamped)
+                .await
+                .unwrap();
+            kubectl(&env, &format!("{start} {kind}/web")).unwrap();
+        }
+        let canary = new_pod(&env, "web", &[&first]).await;
+        until_accepted(&env, kind, Some("Unknown")).await;
+        report(&env, &canary, true);
+        until_accepted(&env, kind, None).await;
+        let change = &env.get("dcfg", &format!("{kind}-web"))["status"]["account"]["change"];
+        assert_ne!(change["outcome"], "Trying", "{change}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn helm_fails_for_a_template_that_brings_an_accident_and_not_for_its_correction() {
+    let fixture = fixture().await;
+    let helm = Helm::new(Some(&fixture.cluster.kubeconfig(0))).unwrap();
+    let env = with_sources(&fixture.cluster);
+    kubectl(&env, "delete configmap web").unwrap();
+    let chart = chart_with(&env, &json!({}), false);
+    let map = "{apiVersion: v1, kind: ConfigMap, metadata: {name: web}, data: {mode: good, a.json: '{{ .Values.file }}'}}";
+    fs::write(format!("{chart}/templates/map.yaml"), map).unwrap();
+    let upgrade = |checksum: &str, file: &str| {
+        let values = format!("--set=mode={checksum},file={file}");
+        let line = [
+            "upgrade",
+            "--install",
+            "web",
+            &chart,
+            "-n",
+            &env.namespace,
+            &values,
+            "--wait",
+            "--timeout=2m",
+        ];
+        with_kubelet(&env, || helm.run(&line).map_err(|error| error.to_string()))
+    };
+    upgrade("a", "[1]").unwrap();
+    env.reason("deployment-web", "Published").await;
+    // The second correction keeps the template, as after a new label in a chart without a checksum.
+    for (broken, corrected, file) in [("b", "c", "[2]"), ("d", "d", "[2]")] {
+        let failure = upgrade(broken, "[").unwrap_err();
+        assert!(!failure.contains("context deadline exceeded"), "{failure}");
+        let web = until_accepted(&env, "deployment", Some("False")).await;
+        assert!(
+            condition(&web, "Progressing")["message"]
+                .to_string()
+                .contains("malformed")
+        );
+        upgrade(corrected, file).unwrap();
+        env.reason("deployment-web", "Published").await;
+    }
+    // Negative control: an accident that no template brings fails no later deploy.
+    upgrade("d", "[").unwrap();
+    let web = until_accepted(&env, "deployment", Some("False")).await;
+    assert_eq!(condition(&web, "Progressing")["status"], "True");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn hashed_names_hide_no_accident_and_their_prunes_leave_no_trace() {
+    let fixture = fixture().await;
+    let env = TestEnv::new(&fixture.cluster);
+    let file =
+        |threads: &str| format!("{{\n\"port\": 80,\n\"threads\": {threads}\n\"pool\": 2\n}}\n");
+    let good = generated(0, &file("1,"));
+    env.apply(&good[0].to_string());
+    let first = running_as(&env, &good[1]).await;
+
+    sync(&env, &generated(1, &file("0,"))).await;
+    report(&env, &new_pod(&env, "web", &[&first]).await, false);
+    plugin(&env, "watch deployment/web", 3, "crashed");
+    sync(&env, &good).await;
+    plugin(&env, "watch deployment/web", 0, "");
+
+    let broken = generated(2, &file("1"));
+    let path = env.path("built.yaml");
+    fs::write(&path, format!("{}\n---\n{}", broken[0], broken[1])).unwrap();
+    let preview = plugin(&env, &format!("diff -f {}", path.display()), 3, "malformed");
+    let is_marked = |line: &&str| line.starts_with("-\"") || line.starts_with("+\"");
+    assert_eq!(preview.lines().filter(is_marked).count(), 2, "{preview}");
+    sync(&env, &broken).await;
+    plugin(&env, "watch deployment/web", 3, "malformed");
+    let status = plugin(&env, "status deployment/web", 0, "malformed");
+    assert!(
+        status.contains("+\"threads\": 1") && !status.contains("+\"port\""),
+        "{status}"
+    );
+
+    let history = plugin(&env, "history deployment/web", 0, "crashed");
+    let events = kubectl(&env, "get events").unwrap();
+    assert!(!history.contains("does not exist"), "{history}");
+    assert!(!events.contains("SourceMissing"), "{events}");
+    // Negative control: a source that nothing replaces is reported.
+    kubectl(&env, "delete configmap -l from=git").unwrap();
+    env.reason("deployment-web", "SourceMissing").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rule_without_its_file_holds_changes_and_leaves_protection_on() {
+    let fixture = fixture().await;
+    let env = TestEnv::new(&fixture.cluster);
+    let config = |name: &str| {
+        let rule = json!({"path": format!("configmap/{name}/app.json"), "rules": [{"rule": "self.n < 9"}]});
+        let spec = json!({"workload": {"kind": "Deployment", "name": "web"}, "validation": {"files": [rule]}});
+        env.apply(&env.config("deployment-web", &spec.to_string()));
+    };
+    config("mistyped");
+    let [map, mut web] = generated(0, r#"{"n": 1}"#);
+    web["metadata"]["annotations"] = Value::Null;
+    env.apply(&format!("{map}\n---\n{web}"));
+    let message = env.reason("deployment-web", "RuleInvalid").await;
+    assert!(
+        message.contains("no ConfigMap or Secret of the workload"),
+        "{message}"
+    );
+    let is_stamped = |web: &Value| stamp(web).is_some();
+    let place = ("deployment", env.namespace.as_str(), "web");
+    env.cluster
+        .until(place, "the stamp", is_stamped)
+        .await
+        .unwrap();
+    assert_eq!(
+        env.get("dcfg", "deployment-web")["status"]["account"]["state"],
+        "Held"
+    );
+
+    config("app");
+    with_kubelet(&env, || plugin(&env, "watch deployment/web", 0, ""));
+    let [map, mut web] = generated(1, r#"{"n": 9}"#);
+    web["metadata"]["annotations"] = Value::Null;
+    env.apply(&format!("{map}\n---\n{web}"));
+    plugin(&env, "watch deployment/web", 3, "self.n < 9");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sealed_secret_is_protected_from_the_next_rollout_on() {
+    let fixture = fixture().await;
+    let env = with_sources(&fixture.cluster);
+    let own = |version: &str, kind: &str| {
+        let owner = json!({"apiVersion": version, "kind": kind, "name": "web", "uid": "0", "controller": true});
+        let path = format!("/api/v1/namespaces/{}/secrets/web", env.namespace);
+        env.cluster
+            .merge(&path, &json!({"metadata": {"ownerReferences": [owner]}}))
+            .unwrap();
+    };
+    let mounted = |pod: &Value| pod["spec"]["volumes"][0]["secret"]["secretName"].to_string();
+    // The Secret of another owner is live, as this one was for an earlier operator.
+    own("external-secrets.io/v1", "ExternalSecret");
+    let mut web = mounting("Deployment", &json!({"secret": {"secretName": "web"}}));
+    web["spec"]["template"]["spec"]["containers"][0]["envFrom"] =
+        json!([{"configMapRef": {"name": "web"}}]);
+    let first = running_as(&env, &web).await;
+    assert_eq!(mounted(&first), r#""web""#);
+
+    own("bitnami.com/v1alpha1", "SealedSecret");
+    let waits = |config: &Value| {
+        config["status"]["liveSources"]
+            .to_string()
+            .contains("next rollout")
+    };
+    let config = env.until("deployment-web", "the reason", waits).await;
+    assert_eq!(config["status"]["revision"], 1);
+
+    set_mode(&env, "better");
+    let second = new_pod(&env, "web", &[&first]).await;
+    assert!(mounted(&second).contains("web.q-"), "{second}");
+    report(&env, &second, true);
+    plugin(&env, "watch deployment/web", 0, "");
+    set_password(&env, "second");
+    let third = new_pod(&env, "web", &[&first, &second]).await;
+    assert_ne!(mounted(&third), mounted(&second));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_next_step_after_a_rollback_names_a_later_sync_wave() {
+    let fixture = fixture().await;
+    let env = TestEnv::new(&fixture.cluster);
+    let config = |key: &str| {
+        let spec = json!({"layers": [{"name": "own", "inline": {key: 1}}], "files": [{"path": "a.yaml"}],
+            "rollout": {"strategy": "Canary", "steps": [{"pause": {}}]}});
+        env.apply(&env.config("app", &spec.to_string()));
+    };
+    config("db");
+    env.reason("app", "Published").await;
+    let mut web = workload("Deployment", "web");
+    web["metadata"]["annotations"] = json!({"argocd.argoproj.io/sync-wave": "1"});
+    web["spec"]["template"]["metadata"]["annotations"] = json!({"quorate.io/config": "app"});
+    web["spec"]["replicas"] = json!(0);
+    env.apply(&web.to_string());
+    config("database");
+    env.reason("app", "RolloutPaused").await;
+    plugin(&env, "abort app", 0, "");
+    let message = env.reason("app", "RolledBack").await;
+    assert!(
+        message.contains(r#"sync-wave: "1""#) && message.contains("Deployment web"),
+        "{message}"
+    );
+}
