@@ -219,6 +219,25 @@ spec:
                 maxLength: 64
                 minLength: 3
                 type: string
+              retries:
+                description: |-
+                  The attempts that have failed and were followed by a delay, since the message was sent or
+                  redriven.
+                properties:
+                  count:
+                    description: The number of delays.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  seconds:
+                    description: Their sum in seconds.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                required:
+                - count
+                - seconds
+                type: object
               state:
                 description: The current state.
                 enum:

@@ -39,6 +39,8 @@ pub struct Cluster {
     pub client: Client,
     /// The selected namespace.
     pub namespace: String,
+    /// The namespaces to which a list of all is limited, if the user has named several.
+    pub named: Vec<String>,
     /// Whether the API server takes the client for the pod that it runs in.
     pub has_pod_token: bool,
 }
@@ -77,6 +79,7 @@ impl Cluster {
         Ok(Self {
             client,
             namespace,
+            named: Vec::new(),
             has_pod_token,
         })
     }

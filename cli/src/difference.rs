@@ -47,6 +47,19 @@ pub struct FileDiff {
 }
 
 impl FileDiff {
+    /// Compares two public texts, of which one may be missing. Returns `None` if they are the same.
+    pub(crate) fn of_texts(path: &str, texts: [Option<String>; 2]) -> Option<Self> {
+        let [old, new] = texts.map(|text| {
+            text.map(|text| BundleFile {
+                mode: 0,
+                secret: false,
+                bytes: text.into_bytes(),
+            })
+        });
+        let unmasked = [(); 2].map(|()| MaskedFiles::of(&Bundle::default()));
+        compare_file(path, old.as_ref(), new.as_ref(), &unmasked).filter(|_| old != new)
+    }
+
     /// Whether a value from a Secret may differ. Without a masked form, any change counts.
     pub(crate) fn may_change_a_secret(&self) -> bool {
         let is_unexplained = self.change == FileChange::Changed && self.diff.is_none();

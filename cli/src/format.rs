@@ -149,6 +149,9 @@ impl<T: AsRef<str>> From<T> for Cell {
     }
 }
 
+/// A longer cell moves only the rest of its own row, so that it does not pad all others.
+const MAX_COLUMN_CHARS: usize = 160;
+
 /// A table in the format of kubectl: columns as wide as their content, three spaces apart. Cells
 /// without a title are left out.
 #[must_use]
@@ -157,7 +160,8 @@ pub fn table(style: Style, head: &[&str], rows: &[Vec<Cell>]) -> String {
         let cells = rows
             .iter()
             .filter_map(|row| row.get(column))
-            .map(|cell| cell.text.chars().count());
+            .map(|cell| cell.text.chars().count())
+            .filter(|chars| *chars <= MAX_COLUMN_CHARS);
         cells
             .chain(head.get(column).map(|title| title.chars().count()))
             .max()
@@ -315,6 +319,13 @@ mod tests {
         live: true,
         wide: false,
     };
+
+    #[test]
+    fn one_long_cell_pads_no_other_row() {
+        let rows = ["x".repeat(50_000), "short".into()].map(|text| vec![text.into(), "end".into()]);
+        let text = table(Style::default(), &["A", "B"], &rows);
+        assert!(text.ends_with("x   end\nshort   end\n"));
+    }
 
     #[test]
     fn table_columns_fit_and_colour_keeps_alignment() {

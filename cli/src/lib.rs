@@ -37,7 +37,6 @@ pub mod rejected;
 pub mod resolver;
 pub mod revision_store;
 mod shared;
-pub mod sources;
 #[cfg(test)]
 mod testing;
 mod values;
@@ -66,7 +65,9 @@ pub async fn run(options: Options) -> Result {
 }
 
 async fn dispatch(options: &Options, printer: Printer) -> Result {
-    let target = &options.target;
+    let mut options = options.clone();
+    let named = options.take_namespaces()?;
+    let (target, options) = (&options.target, &options);
     // Offline commands have no context whose namespace could be the default.
     let offline = target
         .namespace
@@ -95,7 +96,10 @@ async fn dispatch(options: &Options, printer: Printer) -> Result {
         Command::Foreground { group } => return lock::terminal::reclaim(*group),
         _ => {}
     }
-    let cluster = &Cluster::connect(target)?;
+    let cluster = &Cluster {
+        named,
+        ..Cluster::connect(target)?
+    };
     let command = async |cluster: &Cluster| Box::pin(run_online(cluster, options, printer)).await;
     match options.command {
         Command::Lock(_) | Command::Counter(_) | Command::Queue(_) if printer.dry_run => {

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use quorate_crds::{DistributedConfig, head::Head, names};
+use quorate_crds::{DistributedConfig, head::Head};
 use quorate_resolve::{
     Problem, SourceRef, Sources,
     limits::MAX_HOPS,
@@ -11,35 +11,6 @@ use quorate_resolve::{
 };
 
 use crate::{cluster::Cluster, exit::Result, resolver::resolve_change, revision_store};
-
-/// Adds the published files that `sources` lacks, with the user's own permissions.
-///
-/// # Errors
-/// Fails when the Secret of such a file cannot be read.
-pub async fn read(
-    cluster: &Cluster,
-    config: &DistributedConfig,
-    sources: &mut Sources,
-) -> Result<()> {
-    for reference in wanted(config, sources) {
-        if sources.shared.contains_key(&reference) {
-            continue;
-        }
-        let cluster = &Cluster {
-            namespace: reference.config.namespace.clone(),
-            ..cluster.clone()
-        };
-        let Some(secret) = revision_store::get(cluster, &reference.secret().name).await? else {
-            continue;
-        };
-        // The config among the sources may be a manifest, which owns nothing.
-        let owner = cluster.config(&reference.config.name).await?;
-        let head = revision_store::verify(cluster, &owner, &secret, names::HEAD_TYPE)?;
-        let file = file(cluster, &owner, head, &reference).await?;
-        sources.shared.insert(reference, file);
-    }
-    Ok(())
-}
 
 /// Takes a file from the published revision, or from the last one that has passed its trial.
 ///

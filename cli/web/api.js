@@ -3,6 +3,7 @@
 import { useEffect, useLayoutEffect, useRef, useState } from "./vendor/hooks.js";
 
 const RETRY_MILLIS = 2000;
+const FOLLOW_MILLIS = 5000;
 const PING_MILLIS = 10_000;
 /** How many outages of the API server have ended. */
 let outages = 0;
@@ -37,17 +38,36 @@ export async function call(path, options) {
   }
 }
 
-/** Fetches a document, and again when `version` changes. */
-export function useFetched(path, version) {
+/**
+ * Fetches a document, and again when `version` changes or an outage ends. If it `follows`, it also
+ * does so after a pause, which grows with the time that the answer takes.
+ */
+export function useFetched(path, version, { follows = false } = {}) {
   const [result, setResult] = useState({});
+  const epoch = useListened("recovered", () => outages);
   useEffect(() => {
     const end = new AbortController();
-    call(path, { signal: end.signal }).then((result) => {
-      if (!end.signal.aborted) setResult({ ...result, path });
-    });
-    return () => end.abort();
-  }, [path, version]);
+    let timer;
+    async function load() {
+      const start = Date.now();
+      const result = await call(path, { signal: end.signal });
+      if (end.signal.aborted) return;
+      setResult({ ...result, path });
+      if (follows) timer = setTimeout(load, Math.max(FOLLOW_MILLIS, 10 * (Date.now() - start)));
+    }
+    load();
+    return () => {
+      end.abort();
+      clearTimeout(timer);
+    };
+  }, [path, version, epoch]);
   return result.path === path ? result : {};
+}
+
+/** The same for a document that can change without a new status. A hidden tab asks for nothing. */
+export function useFollowed(path, version) {
+  const isHidden = useListened("visibilitychange", () => document.hidden);
+  return useFetched(path, `${version} ${isHidden}`, { follows: !isHidden });
 }
 
 async function follow(path, signal, show) {
@@ -101,8 +121,9 @@ export function useOutage() {
   const [problem, setProblem] = useState();
   useEffect(() => {
     async function ping(hadProblem) {
-      const { problem } = (await call("ping")).data ?? {};
-      setProblem(problem);
+      const { data, error } = await call("ping");
+      setProblem(data?.problem);
+      const problem = error ?? data.problem;
       // The old watches may be dead without knowing it.
       if (hadProblem && !problem) {
         outages++;

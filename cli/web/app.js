@@ -55,7 +55,7 @@ function App() {
   `;
 }
 
-const Session = ({ server, namespace, user }) => html`
+const Session = ({ server, namespace, namespaces, user }) => html`
   <dl>
     <div>
       <dt>API server</dt>
@@ -63,7 +63,7 @@ const Session = ({ server, namespace, user }) => html`
     </div>
     <div>
       <dt>Namespace</dt>
-      <dd>${namespace ?? "all"}</dd>
+      <dd>${namespace ?? (namespaces.join(", ") || "all")}</dd>
     </div>
     <div>
       <dt>User</dt>

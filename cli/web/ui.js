@@ -101,11 +101,23 @@ export const Problems = ({ problems }) => html`
 
 export const Empty = ({ children }) => html`<p class="empty">${children}</p>`;
 
-export const Filter = ({ label, onText }) => html`
+/** A parameter of the route, such as `q` in `#/configs?q=pool`. */
+export const parameter = (name) => new URLSearchParams(location.hash.split("?")[1]).get(name) ?? "";
+
+/** Marks the first place of a text that has `part`, whatever its case. */
+export function marked(text, part) {
+  const at = part ? text.toLowerCase().indexOf(part) : -1;
+  if (at < 0) return text;
+  const end = at + part.length;
+  return [text.slice(0, at), html`<mark>${text.slice(at, end)}</mark>`, text.slice(end)];
+}
+
+export const Filter = ({ label, initial, onText }) => html`
   <input
     type="search"
     aria-label=${label}
     placeholder=${label}
+    defaultValue=${initial}
     onInput=${(event) => onText(event.target.value.trim().toLowerCase())}
   />
 `;
@@ -130,11 +142,11 @@ export function useFirst(items, size) {
 /** `columns` maps each heading to the function that gives its cell. `id` keeps focus on a row. */
 export function Table({ label, columns, rows, id, size = 50 }) {
   const [first, more] = useFirst(rows, size);
-  const [head, ...cells] = Object.values(columns);
+  const [[, head], ...cells] = Object.entries(columns);
   const row = (item) => html`
     <tr key=${id?.(item)}>
       <th scope="row">${head(item)}</th>
-      ${cells.map((cell) => html`<td>${cell(item)}</td>`)}
+      ${cells.map(([name, cell]) => html`<td data-label=${name}>${cell(item)}</td>`)}
     </tr>
   `;
   const headings = Object.keys(columns).map((name) => html`<th scope="col">${name}</th>`);
@@ -158,7 +170,12 @@ export const TableCard = ({ title, columns, rows }) =>
 /** The page of one kind: a live table with a filter. `below` shows more results for the filter. */
 export function ListPage({ kind, lead, columns, summary, order, keywords, below, prompt }) {
   const { data, problems } = useLive(kind);
-  const [filter, setFilter] = useState("");
+  const [filter, setFilter] = useState(parameter("q"));
+  // The address keeps the filter, so that Back returns to it.
+  function search(text) {
+    history.replaceState(null, "", `#/${kind}${text && `?${new URLSearchParams({ q: text })}`}`);
+    setFilter(text);
+  }
   const id = (item) => `${item.namespace}/${item.name}`;
   const rows = (data?.items ?? []).filter((item) => matches(filter, id(item), keywords?.(item)));
   if (order) rows.sort((a, b) => order(a) - order(b));
@@ -174,7 +191,7 @@ export function ListPage({ kind, lead, columns, summary, order, keywords, below,
         <h1 class="kind">${kind}</h1>
         <p class="muted">${lead}</p>
       </div>
-      <${Filter} label=${prompt ?? `Filter ${kind}`} onText=${setFilter} />
+      <${Filter} label=${prompt ?? `Filter ${kind}`} initial=${filter} onText=${search} />
     </header>
     <${Problems} problems=${problems} />
     ${data?.items.length > 0 && summary?.(data.items)}

@@ -354,7 +354,7 @@ pub struct WorkloadChange {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub earlier_outcomes: Vec<ChangeOutcome>,
-    /// Why it last failed or was held.
+    /// Why it last failed, was held, or was not tried.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
     /// A pod with a sidecar that has failed with it.

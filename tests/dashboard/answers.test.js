@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { after } from "node:test";
-import { audit, browser, chapter, go, open, shows } from "./browser.js";
+import { WIDE, audit, browser, chapter, go, open, shows } from "./browser.js";
 import { Namespace } from "./cluster.js";
 import { environments } from "./environments.js";
 
@@ -41,6 +41,20 @@ chapter("the search finds inherited values, and nothing of a Secret", async () =
   await shows(page, /No key or value matches/);
 });
 
+chapter("a hit is marked, Back keeps the search, and a narrow table fits", async () => {
+  await page.getByRole("searchbox").fill("timeout");
+  const hits = page.getByRole("group", { name: "Keys and values" });
+  await shows(page, /^timeout timeout$/, "mark");
+  await page.setViewportSize({ width: 400, height: 800 });
+  assert.ok(await hits.evaluate((table) => table.scrollWidth <= table.clientWidth));
+  await page.setViewportSize(WIDE);
+  await hits.getByRole("link", { name: "cart" }).click();
+  await shows(page, /^timeout$/, ".tree mark");
+  await page.goBack();
+  assert.equal(await page.getByRole("searchbox").inputValue(), "timeout");
+  await shows(page, /cart in \S+ \/timeout 5/);
+});
+
 chapter("two environments stand side by side", async () => {
   await go(page, "compare");
   await shows(
@@ -73,8 +87,11 @@ chapter("an administrator chooses the namespaces", async () => {
 
 chapter("the history leads to the commit", async () => {
   await write(staging, "cart", "{pool: 3, db: {user: cart}}", "3f2a1c9 Grow the pool");
+  // The comparison is still open.
+  await shows(page, /^\/pool 3 ConfigMap/, "tbody");
   await go(page, `${route}/history`);
   await shows(page, /Revision 2 current \/pool 3f2a1c9 Grow the pool/, ".revisions");
+  await shows(page, /^(?!.*(403|forbidden)).*\/pool: 3 from ConfigMap/);
 });
 
 chapter("an approver sees the values of the change", async () => {
@@ -88,7 +105,33 @@ chapter("an approver sees the values of the change", async () => {
   await approver.close();
   await go(page, `${route}/values`);
   await shows(page, /the pods may have others: .*\/pool in configmap\/cart/);
-  await write(staging, "cart", "{pool: 3, db: {user: cart}}");
+  const admin = await open((await staging.dashboard()).url);
+  await go(admin, `${route}/values`);
+  await shows(admin, /Key Published Written Written in \/pool 3 30 ConfigMap/);
+  await audit(admin);
+  await write(staging, "cart", "{pool: 3, db: {user: cart}}", "5c1d2e3 Revert it");
+  await staging.until("cart", (status) => status.account?.state === "Stable");
+  await go(admin, `${route}/history`);
+  await shows(admin, /^(?!.*Revert it).*Revision 2 current.* 3f2a1c9 Grow the pool/, ".revisions");
+  await admin.close();
+});
+
+chapter("a rollback warns of an old password, and a late confirmation says so", async () => {
+  const rotate = async (password, revision) => {
+    await production.apply("Secret", "db", { stringData: { password } });
+    await production.until("cart", (status) => status.revision === revision);
+  };
+  await rotate("hunter-second", 2);
+  const admin = await open((await production.dashboard()).url);
+  await go(admin, `configs/${production.name}/cart/history`);
+  await admin.getByRole("button", { name: /^Revision 1/ }).click();
+  await admin.getByRole("button", { name: "Roll back to 1" }).click();
+  await shows(admin, /may bring back earlier values of a Secret/, "dialog");
+  await audit(admin);
+  await rotate("hunter-third", 3);
+  await admin.locator("dialog").getByRole("button", { name: "Roll back" }).click();
+  await shows(admin, /came too late, and nothing was done/, "dialog");
+  await admin.close();
 });
 
 chapter("a shared config is marked if a dependent config has rejected its change", async () => {

@@ -19,7 +19,8 @@ use crate::{
     cluster::{Cluster, call},
     exit::Result,
     rejected::RejectedChange,
-    revision_store, sources,
+    revision_store,
+    values::reader,
 };
 
 /// The container that runs checks and reload commands.
@@ -200,7 +201,7 @@ async fn redacted(
         return Ok(containers);
     }
     let (name, mut redaction) = (config.name_any(), Redaction::of(containers));
-    redaction.hide_sources(&sources::fetch_all(cluster, config).await?);
+    redaction.hide_sources(&reader::read_whole(cluster, config).await?);
     let mut stored = vec![
         (names::head_name(&name), names::HEAD_TYPE),
         (names::candidate_name(&name), names::CANDIDATE_TYPE),

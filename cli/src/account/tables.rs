@@ -128,7 +128,7 @@ pub fn changes_of(
             what.as_deref().unwrap_or("-").into(),
             Cell::toned(outcomes.join(", then "), tone),
             revision
-                .map(|number| number.to_string())
+                .map(|number| format!("{}{number}", if is_return(change) { "stays " } else { "" }))
                 .unwrap_or_default()
                 .into(),
         ]);
@@ -155,6 +155,12 @@ pub fn changes_of(
     all
 }
 
+/// Whether the sources have only returned to a revision that an earlier change has made.
+fn is_return(change: &WorkloadChange) -> bool {
+    let outcomes = [ChangeOutcome::Reverted, ChangeOutcome::Untried];
+    change.from.is_none() && !change.sources.is_empty() && outcomes.contains(&change.outcome)
+}
+
 /// What a row has no room for. It names three sources with three keys each, and `-o wide` the rest.
 fn details(style: Style, change: &WorkloadChange) -> Vec<String> {
     let is_cut = change.fields.len() + change.sources.len() > 3
@@ -165,7 +171,11 @@ fn details(style: Style, change: &WorkloadChange) -> Vec<String> {
         .change_cause
         .iter()
         .map(|text| format!("Change-cause: {text}"));
-    let cause = change.cause.iter().map(|cause| format!("Cause: {cause}"));
+    let label = match change.outcome {
+        ChangeOutcome::Untried if change.earlier_outcomes.is_empty() => "Not tried, because",
+        _ => "Cause:",
+    };
+    let cause = change.cause.iter().map(|cause| format!("{label} {cause}"));
     keys.chain(commit).chain(cause).collect()
 }
 

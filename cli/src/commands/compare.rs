@@ -9,6 +9,7 @@ use super::{
 use crate::{
     account::layout::cut_pair,
     cluster::Cluster,
+    difference::files_text,
     exit::{Exit, Result},
     format::{Cell, Style, Tone, printable, table},
     options::{DiffArgs, OtherEnvironment, Target},
@@ -43,7 +44,9 @@ pub async fn run(
     let comparison = compare::run(&from, &to).await?;
     print_notes(printer.style, &comparison.notes);
     printer.print(&comparison, |style| text(style, &comparison))?;
-    let is_certain = |pair: &Pair| pair.keys.is_empty() || pair.keys.iter().any(|key| !key.unknown);
+    let is_certain = |pair: &Pair| {
+        pair.keys.is_empty() || !pair.files.is_empty() || pair.keys.iter().any(|key| !key.unknown)
+    };
     Ok(if comparison.same || !options.exit_code {
         Exit::Ok
     } else if comparison.complete || comparison.configs.iter().any(is_certain) {
@@ -98,11 +101,13 @@ pub(crate) fn text(style: Style, comparison: &Comparison) -> String {
                     .keys
                     .iter()
                     .flat_map(|key| key_rows(style, key, [&old, &new]));
-                table(
-                    style,
-                    &["KEY", "CONFIG", "VALUE", "ORIGIN"],
-                    &rows.collect::<Vec<_>>(),
-                )
+                let rows: Vec<_> = rows.collect();
+                let keys = if rows.is_empty() {
+                    printable(&format!("{old} (a) and {new} (b):")) + "\n"
+                } else {
+                    table(style, &["KEY", "CONFIG", "VALUE", "ORIGIN"], &rows)
+                };
+                keys + &files_text(style, &pair.files)
             }
             (Some(name), None) => format!("{name} exists only in {from}\n"),
             (None, name) => format!(

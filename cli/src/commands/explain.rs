@@ -9,12 +9,12 @@ use crate::{
     cluster::Cluster,
     exit::{CliError, Exit, Result},
     format::{Cell, Style, Tone, printable, table},
-    observed, options, pointer,
+    options,
     printer::{Printer, note},
     values::{
-        self,
-        explanation::{ExplainedKey, Explanation, explain},
-        reader::read_head,
+        answer::Answer,
+        explanation::{ExplainedKey, Explanation},
+        stages::{Divergence, Known},
     },
 };
 
@@ -35,16 +35,18 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &options::Explain
         return search::run(cluster, printer, options).await;
     };
     let key = options.key.as_deref().unwrap_or("/");
-    let prefix = pointer::tokens(key).map_err(|error| CliError::new(error.to_string()))?;
-    let all = fetch(cluster, name, &pointer::of(&prefix)).await?;
-    let is_empty = all.keys.is_empty() && all.files.is_empty() && all.copied_values.is_empty();
+    let all = Box::pin(Answer::read(cluster, name)).await?.of_key(key)?;
+    let is_empty = all.keys.is_empty()
+        && all.files.is_empty()
+        && all.copied_values.is_empty()
+        && all.differences.is_empty();
     let title = format!("DistributedConfig {}/{}", all.namespace, all.name);
     if is_empty && all.unknown.is_empty() {
         return Err(CliError::not_found(format!(
             "{title} has no value at {key}"
         )));
     }
-    if is_empty && !prefix.is_empty() {
+    if is_empty && !["", "/"].contains(&key) {
         let sources: Vec<_> = all.unknown.iter().map(|part| &*part.source).collect();
         return Err(CliError::new(format!(
             "the value of {title} at {key} is unknown: it may be in {}, which you may not read",
@@ -56,32 +58,6 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &options::Explain
     }
     printer.print(&all, |style| text(style, &all))?;
     Ok(Exit::Ok)
-}
-
-/// Explains the values below a JSON pointer.
-pub(super) async fn fetch(cluster: &Cluster, name: &str, prefix: &str) -> Result<Explanation> {
-    let config = cluster.config(name).await?;
-    let published = read_head(cluster, &config).await;
-    let traced = Box::pin(values::trace(cluster, &config)).await?;
-    let head = match &published {
-        Ok(published) => published.head(),
-        Err(damaged) => {
-            let mut written = explain(&traced, None, prefix, false)?;
-            written.published = false;
-            written.note = Some(format!(
-                "these are the current layers, not what pods read: {damaged}"
-            ));
-            return Ok(written);
-        }
-    };
-    // After the sources, so that it is false if one has changed before it was read.
-    let is_confirmed = match head {
-        Some(head) if config.spec.workload.is_none() && traced.unknown().is_empty() => {
-            observed::gives(cluster, &config, head).await?
-        }
-        _ => false,
-    };
-    explain(&traced, head, prefix, is_confirmed)
 }
 
 /// A value as a table shows it.
@@ -106,7 +82,7 @@ pub(crate) fn text(style: Style, explanation: &Explanation) -> String {
     let copied = explanation.copied_values.iter().map(|of| {
         vec![
             (&of.key).into(),
-            value_text(style, &of.value).into(),
+            (value_text(style, &of.value) + if of.unconfirmed { UNCONFIRMED } else { "" }).into(),
             (&of.origin).into(),
         ]
     });
@@ -142,10 +118,37 @@ pub(crate) fn text(style: Style, explanation: &Explanation) -> String {
         ),
     ];
     let mut text = format!("{namespace}/{name}{}\n", revision.unwrap_or_default());
+    text += &differences_text(style, &explanation.differences);
     for (head, rows) in tables.iter().filter(|(_, rows)| !rows.is_empty()) {
         text += &format!("\n{}", table(style, head, rows));
     }
     text
+}
+
+/// Has a column for each stage of which a value is known.
+fn differences_text(style: Style, differences: &[Divergence]) -> String {
+    if differences.is_empty() {
+        return String::new();
+    }
+    let has_trial = differences.iter().any(|of| of.on_trial.is_some());
+    let cell = |known: &Option<Known>| match known.as_ref().map(|known| &known.value) {
+        Some(Some(value)) => value_text(style, value).into(),
+        Some(None) => Cell::toned("(not set)", Tone::Faint),
+        None => Cell::toned("(unknown)", Tone::Faint),
+    };
+    let row = |of: &Divergence| {
+        let mut row = vec![Cell::from(&of.key), cell(&of.published)];
+        row.extend(has_trial.then(|| cell(&of.on_trial)));
+        row.extend([
+            cell(&of.written),
+            of.origin.as_deref().unwrap_or_default().into(),
+        ]);
+        row
+    };
+    let mut head = vec!["KEY", "PUBLISHED", "ON TRIAL", "WRITTEN", "WRITTEN IN"];
+    head.retain(|title| has_trial || *title != "ON TRIAL");
+    let rows: Vec<_> = differences.iter().map(row).collect();
+    format!("\n{}", table(style, &head, &rows))
 }
 
 fn key_row(style: Style, key: &ExplainedKey, has_origin: bool) -> Vec<Cell> {
@@ -168,7 +171,12 @@ fn key_row(style: Style, key: &ExplainedKey, has_origin: bool) -> Vec<Cell> {
             None => place.clone(),
         }
     });
-    let layer = Cell::toned(key.layer.as_deref().unwrap_or_default(), Tone::Good);
+    let layer = key.layer.as_deref().unwrap_or_default();
+    let layer = if key.outdated {
+        Cell::toned(format!("{layer} (changed since)"), Tone::Busy)
+    } else {
+        Cell::toned(layer, Tone::Good)
+    };
     let mut row = vec![(&key.key).into(), value, layer];
     row.extend(has_origin.then(|| key.origin.as_deref().unwrap_or_default().into()));
     row.push(Cell::toned(

@@ -2,8 +2,6 @@
 
 mod timeline;
 
-use std::time::Duration;
-
 use jiff::Timestamp;
 use kube::ResourceExt;
 use quorate_crds::{Account, DistributedConfig, RolledBack, WorkloadChange};
@@ -73,7 +71,7 @@ pub struct RevisionEntry {
 /// Fails when the config does not exist, or the API server fails.
 pub async fn run(cluster: &Cluster, printer: Printer, options: &HistoryArgs) -> Result {
     let since = options.since.map(|span| {
-        let start = Timestamp::now().checked_sub(Duration::from(span));
+        let start = Timestamp::now().checked_sub(span);
         start.unwrap_or(Timestamp::MIN)
     });
     let Some(name) = &options.name else {

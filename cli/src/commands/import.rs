@@ -18,7 +18,7 @@ use crate::{
     patch::FIELD_MANAGER,
     printer::{Printer, note},
     resolver::resolve,
-    sources,
+    values::reader,
 };
 
 /// The extensions of the keys that a layer can read.
@@ -32,7 +32,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &ImportArgs) -> R
     let source = options.source.in_namespace(&cluster.namespace);
     let name = options.config.as_deref().unwrap_or(&source.name);
     let import = Import {
-        keys: sources::keys(cluster, &source).await?,
+        keys: reader::read_keys(cluster, &source).await?,
         source: &source,
         name,
     };

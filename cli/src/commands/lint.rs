@@ -33,6 +33,9 @@ pub struct LintReport {
     pub protected: usize,
     /// All problems, sorted by file and line.
     pub problems: Vec<Diagnostic>,
+    /// Whether a config has more problems than are listed.
+    #[serde(rename = "hasMore", skip_serializing_if = "std::ops::Not::not")]
+    pub has_more: bool,
     /// Parts that are valid, but probably not meant. Warnings do not change the exit code.
     pub warnings: Vec<Diagnostic>,
 }
@@ -119,6 +122,7 @@ pub fn check(
         sources,
         notes: Vec::new(),
         past_a_limit: BTreeSet::new(),
+        has_more: false,
         warnings: Vec::new(),
     };
     let mut warnings = Vec::new();
@@ -151,6 +155,7 @@ pub fn check(
         configs: manifests.configs().count(),
         protected: 0,
         problems: sorted(findings),
+        has_more: linter.has_more,
         warnings: sorted(warnings),
     };
     (report, linter.notes)
@@ -198,6 +203,8 @@ struct Linter<'m> {
     notes: Vec<String>,
     /// The configs that the worker process could not finish.
     past_a_limit: BTreeSet<SourceRef>,
+    /// Whether problems were left out.
+    has_more: bool,
     /// The warnings that the operator would give too.
     warnings: Vec<Finding>,
 }
@@ -277,6 +284,10 @@ impl Linter<'_> {
             return findings;
         };
         for problem in problems.0 {
+            if problem.kind == ProblemKind::Omitted {
+                self.has_more = true;
+                continue;
+            }
             if problem.kind == ProblemKind::LimitExceeded {
                 self.past_a_limit.insert(object.reference.clone());
             }
@@ -372,6 +383,7 @@ pub fn text(style: Style, report: &LintReport) -> String {
     };
     let problems = match report.problems.len() {
         0 => style.paint(Tone::Good, "no problems"),
+        number if report.has_more => style.paint(Tone::Bad, &format!("{number} problems and more")),
         number => style.paint(Tone::Bad, &count(number, "problem", "problems")),
     };
     let warnings = match report.warnings.len() {

@@ -59,17 +59,29 @@ async fn pin(target: ConfigTarget<'_>, seen: DistributedConfig, options: &Rollba
     report(target, change, Goal::Finished, options.follow).await
 }
 
-/// Warns of what may fail with the content of an earlier revision. `verb` is the command that
-/// leaves this content again.
 async fn warn_of_risks(cluster: &Cluster, seen: &DistributedConfig, revision: i64, verb: &str) {
+    for risk in risks(cluster, seen, revision, verb).await {
+        note(&format!("warning: {}", printable(&risk)));
+    }
+}
+
+/// What may fail with the content of an earlier revision. `verb` is the command that leaves this
+/// content again.
+pub(super) async fn risks(
+    cluster: &Cluster,
+    seen: &DistributedConfig,
+    revision: i64,
+    verb: &str,
+) -> Vec<String> {
     let command = format!(
         "`kubectl quorate {verb} {} -n {}`",
         seen.name_any(),
         cluster.namespace
     );
+    let mut risks = Vec::new();
     if may_restore_a_secret(cluster, seen, revision).await == Some(true) {
-        note(&format!(
-            "warning: revision {revision} may bring back earlier values of a Secret; if those were \
+        risks.push(format!(
+            "revision {revision} may bring back earlier values of a Secret; if those were \
              revoked, write valid ones and run {command}"
         ));
     }
@@ -78,12 +90,12 @@ async fn warn_of_risks(cluster: &Cluster, seen: &DistributedConfig, revision: i6
         .as_ref()
         .and_then(|status| status.account.as_ref());
     if let Some(way_back) = account.and_then(|account| account.way_back.as_ref()) {
-        note(&format!(
-            "warning: the last change came with a new pod spec, which may fail on the files of \
-             revision {revision}; if it does, run {command}, and {}",
-            printable(way_back)
+        risks.push(format!(
+            "the last change came with a new pod spec, which may fail on the files of \
+             revision {revision}; if it does, run {command}, and {way_back}"
         ));
     }
+    risks
 }
 
 fn warn_of_suspension(config: &DistributedConfig) {
@@ -371,7 +383,7 @@ pub(super) const fn inputs(has_workload: bool) -> &'static str {
 }
 
 /// The revision to roll back to.
-fn target_revision(config: &DistributedConfig, requested: Option<i64>) -> Result<i64> {
+pub(super) fn target_revision(config: &DistributedConfig, requested: Option<i64>) -> Result<i64> {
     let history = config
         .status
         .as_ref()

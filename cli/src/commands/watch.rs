@@ -8,7 +8,7 @@ use kube::{
     api::ListParams,
     runtime::watcher::{self, Event},
 };
-use quorate_client::{Raw, error_chain};
+use quorate_client::Raw;
 use quorate_crds::{DistributedConfig, UserState};
 
 use crate::{
@@ -135,12 +135,13 @@ async fn until_reached(
             Some(Ok(Event::Apply(config))) => config,
             Some(Ok(Event::Delete(_))) => return Err(gone()),
             Some(Err(error)) => {
-                let reason = error_chain(&error);
+                let reason = crate::listing::describe(&error);
                 if is_rejection(&error) {
                     let what = format!("watch DistributedConfig {}/{name}", cluster.namespace);
                     return Err(crate::listing::rejected(&what, &error));
                 }
-                if !std::mem::replace(&mut interrupted, true) {
+                if !crate::listing::is_expired(&error) && !std::mem::replace(&mut interrupted, true)
+                {
                     note(&format!(
                         "the watch was interrupted ({reason}); reconnecting"
                     ));

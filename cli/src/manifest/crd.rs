@@ -8,6 +8,7 @@ use std::{
 };
 
 use cel::{Context, Env, Value as Cel, extensions};
+use jsonschema::{ValidationError, error::ValidationErrorKind as Kind};
 use quorate_resolve::yaml::Node;
 use serde_json::{Map, Value, json};
 
@@ -193,7 +194,17 @@ impl Checker {
             let path = crate::pointer::tokens(&pointer).unwrap_or_default();
             // A value that matches none of several types has the same error for each.
             if seen.insert((pointer, error.to_string())) {
-                self.add(&path, error.to_string());
+                if let Some(reason) = past_a_limit(&error) {
+                    self.add(&path, reason);
+                    continue;
+                }
+                // A long value would push what is wrong with it out of the message.
+                let reason = if error.instance().to_string().len() > MAX_REASON_CHARS / 2 {
+                    error.masked().to_string()
+                } else {
+                    error.to_string()
+                };
+                self.add(&path, reason);
                 // The example comes after the cut of a long reason.
                 if let Some((added, example)) =
                     self.violations.last_mut().zip(examples::at(schema, &path))
@@ -252,6 +263,18 @@ impl Checker {
             _ => {}
         }
     }
+}
+
+fn past_a_limit(error: &ValidationError<'_>) -> Option<String> {
+    let (size, unit, limit) = match (error.kind(), &**error.instance()) {
+        (Kind::MaxItems { limit }, Value::Array(items)) => (items.len(), "items", limit),
+        (Kind::MaxProperties { limit }, Value::Object(keys)) => (keys.len(), "keys", limit),
+        (Kind::MaxLength { limit }, Value::String(text)) => {
+            (text.chars().count(), "characters", limit)
+        }
+        _ => return None,
+    };
+    Some(format!("it has {size} {unit}, and the limit is {limit}"))
 }
 
 /// Evaluates a CEL rule of the CRD, with the string functions that Kubernetes provides.

@@ -16,7 +16,8 @@ use crate::jsonpath::Template;
 #[derive(Args, Clone, Debug, Default)]
 #[command(next_help_heading = "Global options")]
 pub struct Target {
-    /// Namespace; by default the one of the context, or `default` for offline commands.
+    /// Namespace; by default the one of the context, or `default` for offline commands. Commands
+    /// that list take several, as in shop,billing.
     #[arg(short, long, global = true)]
     pub namespace: Option<String>,
 

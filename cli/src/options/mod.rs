@@ -9,6 +9,7 @@ mod examples;
 mod global;
 mod groups;
 mod migration;
+mod namespaces;
 mod questions;
 mod queue;
 mod recovery;

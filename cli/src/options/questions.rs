@@ -1,10 +1,10 @@
 //! The options of the commands that answer questions: `explain`, `history` and `diff`.
 
-use std::path::PathBuf;
+use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, builder::NonEmptyStringValueParser};
+use jiff::{Span, SpanRelativeTo};
 use quorate_coordination::lock::object_name;
-use quorate_crds::Span;
 
 use super::{Side, global::config_name};
 
@@ -49,9 +49,16 @@ pub struct HistoryArgs {
     #[arg(short = 'l', long)]
     pub selector: Option<String>,
 
-    /// List only what was written or published within this time, such as 30m or 1h.
-    #[arg(long, value_name = "DURATION")]
-    pub since: Option<Span>,
+    /// List only what was written or published within this time, such as 30m, 1h or 7d.
+    #[arg(long, value_name = "DURATION", value_parser = with_days)]
+    pub since: Option<Duration>,
+}
+
+fn with_days(text: &str) -> Result<Duration, &'static str> {
+    let span = text.parse::<Span>().ok();
+    let duration = span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()).ok());
+    (duration.and_then(|duration| duration.try_into().ok()))
+        .ok_or("expected a duration such as 30m, 1h30m or 7d")
 }
 
 /// Arguments of diff.

@@ -73,8 +73,8 @@ pub struct QueueSendArgs {
     #[arg(short, long)]
     pub filename: Option<PathBuf>,
 
-    /// Name of the message, such as order-7-paid, for deduplication: nothing is sent while the queue
-    /// keeps a message of this name. A send with an unknown result can thus be repeated.
+    /// Name of the message, such as order-7-paid, for deduplication: nothing is sent while the
+    /// queue keeps a message of this name. A send with an unknown result can thus be repeated.
     #[arg(long = "name", value_name = "NAME")]
     pub item_name: Option<String>,
 

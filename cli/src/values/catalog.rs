@@ -9,25 +9,21 @@ use std::{
 
 use k8s_openapi::api::core::v1::Secret;
 use kube::{ResourceExt, api::ListParams};
-use quorate_crds::{DistributedConfig, head::Head, names};
+use quorate_crds::{DistributedConfig, WorkloadState, head::Head, names};
 use quorate_resolve::{SourceRef, Sources};
 use serde::Serialize;
 use serde_json::Value;
 
 use super::{
-    currency,
+    copies, currency,
     explanation::{ExplainedKey, Explanation, explain},
     listing,
     reader::{Reader, read_head},
     reference_to,
+    texts::{self, FileText},
     trace::{Traced, Tracer},
 };
-use crate::{
-    cluster::Cluster,
-    exit::{CliError, Result},
-    protection::argument,
-    revision_store,
-};
+use crate::{cluster::Cluster, exit::Result, pointer, protection::argument, revision_store};
 
 /// Up to this number, published Secrets are read one by one.
 const FEW_HEADS: usize = 20;
@@ -64,6 +60,13 @@ pub struct Entry {
     pub unpublished: Vec<Row>,
     /// The pointers at and below which values may be secret or unknown.
     pub hidden: Vec<String>,
+    /// The beginnings of the names of variables that a Secret may supply.
+    pub secret_prefixes: Vec<String>,
+    /// The files, by their names.
+    pub files: BTreeMap<String, FileText>,
+    /// Whether some pods have other values than the rows, because of a change that is being tried
+    /// or was halted.
+    pub is_split: bool,
     /// Why the rows are incomplete, or may not be what the pods have.
     pub limits: Vec<String>,
     /// What else a reader should know.
@@ -80,18 +83,15 @@ pub async fn list(
         label_selector: selector.map(str::to_owned),
         ..ListParams::default()
     };
-    if !all_namespaces {
-        let configs = crate::cluster::list_readable(&cluster.configs(), &params).await?;
-        return Ok((configs, None));
+    let places = listing::Places::<DistributedConfig>::of(cluster, all_namespaces).await?;
+    let mut configs = Vec::new();
+    for api in &places.apis {
+        configs.extend(crate::cluster::list_readable(api, &params).await?);
     }
-    let namespaces = [listing::ALL.to_owned(), cluster.namespace.clone()].into();
-    let listed = listing::within(cluster, &namespaces, &params, Some).await?;
-    match listing::describe_forbidden(&listed.forbidden) {
-        Some(note) if listed.items.is_empty() => {
-            Err(CliError::new(format!("{note}: name a namespace with -n")))
-        }
-        note => Ok((listed.items, note)),
+    if configs.is_empty() && !all_namespaces {
+        listing::require_namespace(cluster, &cluster.namespace).await?;
     }
+    Ok((configs, places.note))
 }
 
 /// Finds the public values of these configs.
@@ -109,6 +109,7 @@ pub async fn entries(
     sources.configs.extend(known);
     let mut reader = Reader::new(cluster, sources).without_secrets();
     reader.list_maps().await?;
+    Box::pin(reader.list_templates()).await?;
     let (mut tracer, mut entries, mut open) = (Tracer::default(), Vec::new(), BTreeMap::new());
     for (index, config) in configs.iter().enumerate() {
         Box::pin(reader.read(config)).await?;
@@ -213,6 +214,7 @@ impl Entry {
                     .push(format!("the files of {title} do not show {}", key.key));
             }
         }
+        entry.add_files(traced, head.filter(|_| published.is_some()), &title);
         if !shown.published {
             let doubts = traced.doubts.join("; ");
             entry.limits.push(format!(
@@ -227,10 +229,56 @@ impl Entry {
             ));
             let known: BTreeMap<_, _> = entry.rows.iter().map(|of| (&of.key, &of.value)).collect();
             let mut written = written.as_ref().map(rows).unwrap_or_default();
-            written.retain(|row| !row.unconfirmed && known.get(&row.key) != Some(&&row.value));
+            written.retain(|row| {
+                (!row.unconfirmed || entry.workload.is_some())
+                    && known.get(&row.key) != Some(&&row.value)
+            });
             entry.unpublished = written;
         }
         entry
+    }
+
+    fn add_files(&mut self, traced: &Traced, head: Option<&Head>, title: &str) {
+        self.files = texts::of(traced, head);
+        let status = traced.config.status.as_ref();
+        let state = status.and_then(|of| Some(of.account.as_ref()?.state));
+        self.is_split =
+            status.is_some_and(|of| of.candidate.is_some()) || state == Some(WorkloadState::Halted);
+        for file in traced.skipped_files() {
+            self.limits.push(format!(
+                "{title} lacks the values of file {} of {}, because that file also has a value from a Secret",
+                file.file, file.config
+            ));
+        }
+        let may_be_outdated = head.is_some() && !traced.doubts.is_empty();
+        for (path, file) in &self.files {
+            if may_be_outdated && file.template.is_some() && file.content.is_none() {
+                self.limits.push(format!(
+                    "the published file {path} of {title} may come from an earlier template"
+                ));
+            }
+        }
+        match (copies::contents(traced, head), &self.workload) {
+            (Some(contents), _) => {
+                self.hidden.extend(contents.secret_variables);
+                self.secret_prefixes = contents.secret_prefixes;
+            }
+            (None, Some(workload)) => self.limits.push(format!(
+                "{title} has all keys of its ConfigMaps in place of what the containers get, because you may not read {workload}"
+            )),
+            (None, None) => {}
+        }
+    }
+
+    /// Whether a key that the rows lack may be secret or unknown.
+    pub fn may_hide(&self, key: &str) -> bool {
+        let is_variable = |prefix: &String| {
+            key.strip_prefix(prefix)
+                .is_some_and(|rest| !rest.contains('/'))
+        };
+        let mut places = self.hidden.iter();
+        places.any(|place| pointer::is_within(key, place.trim_end_matches('/')))
+            || self.secret_prefixes.iter().any(is_variable)
     }
 }
 
@@ -247,7 +295,7 @@ fn row(key: &ExplainedKey, published: bool) -> Option<Row> {
     })
 }
 
-fn rows(explanation: &Explanation) -> Vec<Row> {
+pub fn rows(explanation: &Explanation) -> Vec<Row> {
     let published = explanation.published;
     // A config without values has an empty object at its root.
     let keys = explanation.keys.iter().filter(|key| key.key != "/");
@@ -257,8 +305,7 @@ fn rows(explanation: &Explanation) -> Vec<Row> {
         *counts.entry(&copied.key).or_default() += 1;
     }
     rows.extend(explanation.copied_values.iter().map(|copied| {
-        // Environments may name their ConfigMaps differently, so the name is a part of the key only
-        // if two of them have that key.
+        // Without the pod template, two ConfigMaps may give the same key.
         let folder = if counts[&copied.key] > 1 {
             &copied.folder
         } else {
@@ -268,7 +315,7 @@ fn rows(explanation: &Explanation) -> Vec<Row> {
             key: format!("{folder}{}", copied.key),
             value: copied.value.clone(),
             origin: copied.origin.clone(),
-            unconfirmed: false,
+            unconfirmed: copied.unconfirmed,
             published,
         }
     }));

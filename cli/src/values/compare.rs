@@ -5,9 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use quorate_crds::DistributedConfig;
 use serde::Serialize;
 
-use super::catalog::{self, Entry, Row};
+use super::{
+    catalog::{self, Entry, Row},
+    texts::FileText,
+};
 use crate::{
     cluster::Cluster,
+    difference::FileDiff,
     exit::{CliError, Result},
     options::workload_ref,
     pointer,
@@ -54,6 +58,9 @@ pub struct Pair {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
     pub keys: Vec<Difference>,
+    /// The differences in files that no key shows.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<FileDiff>,
 }
 
 /// A key whose value differs. A side that lacks the key is absent.
@@ -143,14 +150,16 @@ pub fn compare(from: &[Entry], to: &[Entry], is_one_pair: bool) -> Comparison {
             from: from.map(title),
             to: to.map(title),
             keys: Vec::new(),
+            files: Vec::new(),
         };
         if let Some((from, to)) = from.zip(to) {
             for entry in [from, to] {
-                comparison.complete &= entry.limits.is_empty();
+                comparison.complete &= entry.limits.is_empty() && !entry.is_split;
                 (comparison.notes).extend(entry.limits.iter().chain(&entry.notes).cloned());
             }
             pair.keys = differences(from, to);
-            if pair.keys.is_empty() {
+            pair.files = file_differences(from, to, &pair.keys);
+            if pair.keys.is_empty() && pair.files.is_empty() {
                 continue;
             }
         }
@@ -176,16 +185,47 @@ fn differences(from: &Entry, to: &Entry) -> Vec<Difference> {
         if old.map(|row| &row.value) == new.map(|row| &row.value) {
             continue;
         }
-        let hides_it = |entry: &Entry| {
-            let mut places = entry.hidden.iter();
-            places.any(|place| pointer::is_within(key, place.trim_end_matches('/')))
-        };
         differences.push(Difference {
             key: (*key).clone(),
-            unknown: old.is_none() && hides_it(from) || new.is_none() && hides_it(to),
+            unknown: old.is_none() && from.may_hide(key) || new.is_none() && to.may_hide(key),
             from: old.cloned(),
             to: new.cloned(),
         });
     }
     differences
+}
+
+/// Compares the templates and settings of the files. Their texts are compared where no differing
+/// key accounts for them, and where a whole text of several lines is one key.
+fn file_differences(from: &Entry, to: &Entry, keys: &[Difference]) -> Vec<FileDiff> {
+    let paths: BTreeSet<&String> = from.files.keys().chain(to.files.keys()).collect();
+    let mut all = Vec::new();
+    for path in paths {
+        let sides = [from, to].map(|entry| entry.files.get(path));
+        let own = format!("/{path}");
+        let is_copied = sides.iter().flatten().all(|file| file.is_copied);
+        let has_key = keys
+            .iter()
+            .any(|of| !is_copied || pointer::is_within(&of.key, &own));
+        let [Some(old), Some(new)] = sides else {
+            let texts = sides.map(|file| file.map(FileText::recipe));
+            all.extend(FileDiff::of_texts(path, texts).filter(|_| !(is_copied && has_key)));
+            continue;
+        };
+        let definitions = [old, new].map(|file| Some(file.definition.clone()));
+        all.extend(FileDiff::of_texts(
+            &format!("{path} (settings)"),
+            definitions,
+        ));
+        let templates = [old, new].map(|file| file.template.clone());
+        all.extend(FileDiff::of_texts(&format!("{path} (template)"), templates));
+        let texts = [old, new].map(|file| file.content.clone());
+        let has_lines = texts.iter().flatten().any(|text| text.contains('\n'));
+        let is_one_key = is_copied && has_lines && keys.iter().any(|of| of.key == own);
+        let is_explained = has_key && !is_one_key || old.recipe() != new.recipe() && !is_copied;
+        if !is_explained && texts.iter().all(Option::is_some) {
+            all.extend(FileDiff::of_texts(path, texts));
+        }
+    }
+    all
 }

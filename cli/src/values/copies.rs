@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use super::reference_to;
+use super::{containers::Contents, reference_to, trace::Traced};
 use crate::{format::short_hash, pointer};
 
 /// A value in a copied file.
@@ -26,6 +26,9 @@ pub struct CopiedValue {
     /// The folder of a workload's file within a revision, such as `/configmap/web`.
     #[serde(skip)]
     pub folder: String,
+    /// Whether a Secret may override it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub unconfirmed: bool,
 }
 
 /// The ConfigMap that a key of `status.observedSources` names.
@@ -53,11 +56,11 @@ pub fn workload_maps(config: &DistributedConfig) -> impl Iterator<Item = SourceR
 }
 
 /// The values in the published files or, without a head, in the ConfigMaps.
-pub fn values(
-    config: &DistributedConfig,
-    sources: &Sources,
-    head: Option<&Head>,
-) -> Vec<CopiedValue> {
+pub fn values(traced: &Traced, head: Option<&Head>) -> Vec<CopiedValue> {
+    let (config, sources) = (&*traced.config, &traced.sources);
+    if let Some(contents) = contents(traced, head) {
+        return of_containers(config, contents);
+    }
     if config.spec.workload.is_some() {
         return of_workload(config, sources, head);
     }
@@ -89,6 +92,61 @@ pub fn values(
     all
 }
 
+/// What the containers of a protected workload get, if its pod template is known.
+pub fn contents(traced: &Traced, head: Option<&Head>) -> Option<Contents> {
+    let (template, namespace) = (
+        traced.template.as_deref()?,
+        reference_to(&traced.config).namespace,
+    );
+    let copied = head.map(|head| workload::copies(&head.bundle));
+    let copied = copied.unwrap_or_default();
+    let used = workload::uses(template);
+    // After a rollback, the revision has a source under its earlier hashed name.
+    let predecessor = |source: &workload::Source| {
+        let mut former = copied
+            .iter()
+            .filter(|(of, _)| !of.is_secret && !used.contains_key(of));
+        let stem = workload::without_hash(&source.name);
+        former.find_map(|(of, keys)| (workload::without_hash(&of.name) == stem).then_some(keys))
+    };
+    let lookup = |source: &workload::Source| {
+        let written = || {
+            traced
+                .sources
+                .keys
+                .get(&source.within(&namespace))?
+                .as_deref()
+        };
+        copied
+            .get(source)
+            .or_else(|| predecessor(source))
+            .or_else(written)
+    };
+    Some(Contents::of(template, &lookup))
+}
+
+fn of_containers(config: &DistributedConfig, contents: Contents) -> Vec<CopiedValue> {
+    let namespace = reference_to(config).namespace;
+    let workload = config.spec.workload.as_ref().map(|of| of.reference());
+    let workload = workload.map(|of| format!("{:?} {namespace}/{}", of.kind, of.name));
+    let mut all = Vec::new();
+    for item in contents.items {
+        let (origin, folder) = match &item.source {
+            Some(source) => (source.within(&namespace).to_string(), format!("/{source}")),
+            None => (workload.clone().unwrap_or_default(), String::new()),
+        };
+        // The name of a variable says nothing about its syntax.
+        let syntax = item.path.as_ref().and(Syntax::of_extension(&item.name));
+        let values = of_bytes(&item.name, syntax, &item.bytes, &origin, &folder).into_iter();
+        all.extend(values.map(|value| CopiedValue {
+            unconfirmed: item.is_unconfirmed,
+            ..value
+        }));
+    }
+    all
+}
+
+/// All keys of the workload's ConfigMaps, for a user who may not read its pod template.
 fn of_workload(
     config: &DistributedConfig,
     sources: &Sources,
@@ -124,13 +182,27 @@ fn of_workload(
 
 /// The leaves of a file whose extension names its syntax, or else its text as one value.
 fn of_file(path: &str, bytes: &[u8], origin: &str, folder: &str) -> Vec<CopiedValue> {
-    let document = Syntax::of_extension(path).and_then(|syntax| parse(bytes, syntax).ok());
+    of_bytes(path, Syntax::of_extension(path), bytes, origin, folder)
+}
+
+/// A file as text, or else its hash.
+pub fn as_text(bytes: &[u8]) -> String {
+    str::from_utf8(bytes).map_or_else(
+        |_| format!("(binary, {})", short_hash(&hex(&Sha256::digest(bytes)))),
+        str::to_owned,
+    )
+}
+
+fn of_bytes(
+    path: &str,
+    syntax: Option<Syntax>,
+    bytes: &[u8],
+    origin: &str,
+    folder: &str,
+) -> Vec<CopiedValue> {
+    let document = syntax.and_then(|syntax| parse(bytes, syntax).ok());
     let document = document.and_then(|document| serde_json::to_value(document).ok());
-    let value = match (document, str::from_utf8(bytes)) {
-        (Some(document @ Value::Object(_)), _) => document,
-        (_, Ok(text)) => text.into(),
-        (_, Err(_)) => format!("(binary, {})", short_hash(&hex(&Sha256::digest(bytes)))).into(),
-    };
+    let value = (document.filter(Value::is_object)).unwrap_or_else(|| as_text(bytes).into());
     let mut leaves = Vec::new();
     add_leaves(format!("/{path}"), value, &mut leaves);
     let copied = leaves.into_iter().map(|(key, value)| CopiedValue {
@@ -138,6 +210,7 @@ fn of_file(path: &str, bytes: &[u8], origin: &str, folder: &str) -> Vec<CopiedVa
         value,
         origin: origin.to_owned(),
         folder: folder.to_owned(),
+        unconfirmed: false,
     });
     copied.collect()
 }

@@ -23,6 +23,7 @@ use serde_json::Value;
 use super::{
     copies::{self, CopiedValue},
     currency, listing, origin,
+    stages::Divergence,
     trace::{Setting, Traced},
 };
 use crate::{
@@ -51,6 +52,9 @@ pub struct Explanation {
     /// The requested values in files that are copied from ConfigMaps.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub copied_values: Vec<CopiedValue>,
+    /// The requested keys that differ between what is published, on trial and written.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<Divergence>,
     /// The sources whose values are missing here.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unknown: Vec<UnknownPart>,
@@ -104,6 +108,9 @@ pub struct ExplainedKey {
     /// Whether the value arrives through another config.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub inherited: bool,
+    /// Whether another value is written now, so that the origin no longer has this one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub outdated: bool,
     /// The overridden layers, highest precedence first.
     pub overrode: Vec<String>,
     /// The overridden values in the same order, also those within shared configs.
@@ -156,7 +163,7 @@ pub fn explain(
     (all.namespace, all.name) = (config.namespace().unwrap_or_default(), config.name_any());
     all.revision = head.map(|head| head.revision);
     all.published = head.is_some() || traced.doubts.is_empty();
-    all.copied_values = copies::values(config, &traced.sources, head);
+    all.copied_values = copies::values(traced, head);
     if all.layers.is_empty() && !config.spec.files_from.is_empty() {
         all.keys.clear();
     }
@@ -282,7 +289,9 @@ fn of_head(traced: &Traced, head: &Head, prefix: &str, is_confirmed: bool) -> Re
         None if own.is_some() => format!("the current layers differ from revision {revision}"),
         None => format!("you may not read {}", unknown.join(", ")),
     };
-    all.note = Some(format!("these are the values in the pods' files: {reason}"));
+    all.note = Some(format!(
+        "these are the values of the published revision: {reason}"
+    ));
     if let Some(cluster) = other_cluster {
         let origin = format!("cluster {cluster}");
         let sources = all.layers.iter_mut().map(|layer| &mut layer.source);

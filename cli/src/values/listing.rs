@@ -7,7 +7,10 @@ use kube::{Api, Resource, ResourceExt, api::ListParams, core::PartialObjectMeta}
 use quorate_client::ApiError;
 use serde::de::DeserializeOwned;
 
-use crate::cluster::{Cluster, list_views};
+use crate::{
+    cluster::{Cluster, call, list_views},
+    exit::CliError,
+};
 
 /// Stands for all namespaces, as in `spec.sharedWith`.
 pub const ALL: &str = "*";
@@ -17,6 +20,89 @@ pub struct Listed<V> {
     pub items: Vec<V>,
     /// The namespaces that the user may not list, or [`ALL`] if not even their names are known.
     pub forbidden: BTreeSet<String>,
+}
+
+/// The places in which a command lists a kind.
+pub struct Places<K> {
+    pub apis: Vec<Api<K>>,
+    /// Says which namespaces are left out.
+    pub note: Option<String>,
+}
+
+impl<K> Places<K>
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
+        + Clone
+        + DeserializeOwned
+        + std::fmt::Debug,
+{
+    /// The cluster's namespace, those that the user has named, or all that they may list.
+    pub async fn of(cluster: &Cluster, wants_all: bool) -> Result<Self, CliError> {
+        let within = |name: &String| Api::namespaced(cluster.client.clone(), name);
+        let of_one = |api| Self {
+            apis: vec![api],
+            note: None,
+        };
+        if !wants_all {
+            return Ok(of_one(within(&cluster.namespace)));
+        }
+        let (all, mut forbidden) = (Api::all(cluster.client.clone()), BTreeSet::new());
+        let names = if !cluster.named.is_empty() {
+            for name in cluster.named.iter() {
+                require_namespace(cluster, name).await?;
+            }
+            cluster.named.to_vec()
+        } else if Self::may_list(&all).await? {
+            return Ok(of_one(all));
+        } else if let Some(names) = all_namespaces(cluster).await? {
+            names
+        } else {
+            forbidden.insert(ALL.to_owned());
+            vec![cluster.namespace.clone()]
+        };
+        let mut apis = Vec::new();
+        for name in names {
+            let api = within(&name);
+            if Self::may_list(&api).await? {
+                apis.push(api);
+            } else {
+                forbidden.insert(name);
+            }
+        }
+        let things = match &*K::plural(&()) {
+            "distributedconfigs" => "configs".to_owned(),
+            plural => plural.to_owned(),
+        };
+        let advice = "; name those that you may read, as in `-n shop,billing`";
+        let mut note = forbidden_text(&things, &forbidden);
+        if let Some(note) = note.as_mut().filter(|_| forbidden.contains(ALL)) {
+            *note += advice;
+        }
+        match note {
+            Some(note) if apis.is_empty() => Err(CliError::new(note)),
+            note => Ok(Self { apis, note }),
+        }
+    }
+
+    async fn may_list(api: &Api<K>) -> Result<bool, ApiError> {
+        let (what, one) = (
+            format!("list {}s", K::kind(&())),
+            ListParams::default().limit(1),
+        );
+        Ok(unless_forbidden(call(&what, api.list_metadata(&one)).await)?.is_some())
+    }
+}
+
+/// Fails if a namespace is known not to exist, since its empty list would pass for an answer.
+pub async fn require_namespace(cluster: &Cluster, name: &str) -> Result<(), CliError> {
+    let api = Api::<Namespace>::all(cluster.client.clone());
+    let found = call(&format!("get Namespace {name}"), api.get_metadata_opt(name)).await;
+    match unless_forbidden(found)? {
+        Some(None) => Err(CliError::not_found(format!(
+            "namespace {name} does not exist"
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// Turns a refusal into `None`.
@@ -78,6 +164,10 @@ async fn all_namespaces(cluster: &Cluster) -> Result<Option<Vec<String>>, ApiErr
 
 /// Names the namespaces whose configs the user may not list.
 pub fn describe_forbidden(namespaces: &BTreeSet<String>) -> Option<String> {
+    forbidden_text("configs", namespaces)
+}
+
+fn forbidden_text(things: &str, namespaces: &BTreeSet<String>) -> Option<String> {
     let named: Vec<_> = namespaces
         .iter()
         .filter(|name| *name != ALL)
@@ -90,5 +180,5 @@ pub fn describe_forbidden(namespaces: &BTreeSet<String>) -> Option<String> {
         (_, false) => format!("the namespaces {}", named.join(", ")),
         (_, true) => format!("{} and other namespaces", named.join(", ")),
     };
-    Some(format!("you may not list the configs of {places}"))
+    Some(format!("you may not list the {things} of {places}"))
 }

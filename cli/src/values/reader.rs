@@ -6,28 +6,40 @@ use std::{
     sync::Arc,
 };
 
-use k8s_openapi::api::core::v1::ConfigMap;
-use kube::{Api, ResourceExt, api::ListParams};
-use quorate_crds::{DistributedConfig, head::Head, names};
+use k8s_openapi::{
+    NamespaceResourceScope,
+    api::{
+        apps::v1::{DaemonSet, Deployment, StatefulSet},
+        core::v1::ConfigMap,
+    },
+};
+use kube::{Api, Resource, ResourceExt, api::ListParams};
+use quorate_client::ApiError;
+use quorate_crds::{DistributedConfig, WorkloadKind, head::Head, names};
 use quorate_resolve::{
-    Keys, SourceKind, SourceRef, Sources,
+    Keys, SourceKind, SourceRef, Sources, config_reference,
     files_from::{ALL_NAMES, Labelled, selections},
-    references, required,
+    merged_configs, references, required,
     shared::{SharedRef, wanted},
 };
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
 
 use super::{
     copies::workload_maps,
+    explanation::name_of,
     listing::{self, unless_forbidden},
     reference_to,
+    trace::part_of,
 };
 use crate::{
     cluster::{Cluster, call},
-    exit::Result,
-    revision_store, shared, sources,
+    exit::{CliError, Result},
+    protection, revision_store, shared,
 };
 
-/// Up to this number, ConfigMaps are read one by one, which is cheaper than listing all.
+/// Up to this number, ConfigMaps or workloads are read one by one, which is cheaper than listing
+/// all.
 const FEW_MAPS: usize = 20;
 
 /// The objects that were read.
@@ -36,6 +48,8 @@ pub struct Snapshot {
     pub sources: Sources,
     /// The resourceVersion of each ConfigMap; empty if it does not exist.
     pub versions: BTreeMap<SourceRef, String>,
+    /// The pod template of each config's protected workload, if it was asked for.
+    pub templates: BTreeMap<SourceRef, Option<Arc<Value>>>,
 }
 
 pub struct Reader {
@@ -58,7 +72,7 @@ impl Reader {
             cluster: cluster.clone(),
             snapshot: Snapshot {
                 sources,
-                versions: BTreeMap::new(),
+                ..Snapshot::default()
             },
             reads_secrets: true,
             followed: BTreeSet::new(),
@@ -75,9 +89,69 @@ impl Reader {
     /// Reads the sources of a config, and those of the configs whose files it reads.
     pub async fn read(&mut self, config: &DistributedConfig) -> Result<()> {
         self.read_own(config).await?;
+        Box::pin(self.read_template(config)).await?;
         for file in wanted(config, &self.snapshot.sources) {
             self.read_file(file).await?;
         }
+        Ok(())
+    }
+
+    async fn read_template(&mut self, config: &DistributedConfig) -> Result<()> {
+        let (reference, templates) = (reference_to(config), &mut self.snapshot.templates);
+        let workload = config.spec.workload.as_ref().map(|of| of.reference());
+        let Some(workload) = workload.filter(|_| !templates.contains_key(&reference)) else {
+            return Ok(());
+        };
+        let cluster = self.cluster.within(&reference.namespace);
+        let api = protection::api(&cluster, &workload);
+        let what = format!("get {}", protection::describe(&cluster, &workload));
+        let object = unless_forbidden(call(&what, api.get_opt(&workload.name)).await)?.flatten();
+        let template = object.map(|mut of| Arc::new(of.data["spec"]["template"].take()));
+        templates.insert(reference, template);
+        Ok(())
+    }
+
+    /// Reads the pod templates of many protected workloads by a list of each kind.
+    pub async fn list_templates(&mut self) -> Result<()> {
+        self.list_kind::<Deployment>(WorkloadKind::Deployment)
+            .await?;
+        self.list_kind::<StatefulSet>(WorkloadKind::StatefulSet)
+            .await?;
+        self.list_kind::<DaemonSet>(WorkloadKind::DaemonSet).await
+    }
+
+    async fn list_kind<K>(&mut self, kind: WorkloadKind) -> Result<()>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
+            + Clone
+            + DeserializeOwned
+            + Serialize,
+    {
+        let mut configs = BTreeMap::new();
+        for (reference, config) in &self.snapshot.sources.configs {
+            let workload = config.as_ref().and_then(|of| of.spec.workload.as_ref());
+            if let Some(workload) = workload
+                .map(|of| of.reference())
+                .filter(|of| of.kind == kind)
+            {
+                configs.insert(
+                    (reference.namespace.clone(), workload.name),
+                    reference.clone(),
+                );
+            }
+        }
+        if configs.len() <= FEW_MAPS {
+            return Ok(());
+        }
+        let namespaces = configs.keys().map(|(of, _)| of.clone()).collect();
+        let view = |object: K| {
+            let config = configs.get(&(object.namespace()?, object.name_any()))?;
+            let template = json!(object)["spec"]["template"].take();
+            Some((config.clone(), Some(Arc::new(template))))
+        };
+        let all = ListParams::default();
+        let listed = Box::pin(listing::within(&self.cluster, &namespaces, &all, view)).await?;
+        self.snapshot.templates.extend(listed.items);
         Ok(())
     }
 
@@ -150,22 +224,8 @@ impl Reader {
     }
 
     async fn get(&mut self, reference: SourceRef) -> Result<()> {
-        let is_read = match reference.kind {
-            SourceKind::Secret if !self.reads_secrets => false,
-            SourceKind::ConfigMap => {
-                let api = Api::namespaced(self.cluster.client.clone(), &reference.namespace);
-                let map = call(&format!("get {reference}"), api.get_opt(&reference.name)).await;
-                let map = unless_forbidden(map)?;
-                if let Some(map) = &map {
-                    self.add_map(reference.clone(), map.as_ref());
-                }
-                map.is_some()
-            }
-            _ => {
-                let read = sources::fetch(&self.cluster, &reference, &mut self.snapshot.sources);
-                unless_forbidden(read.await)?.is_some()
-            }
-        };
+        let is_read = (self.reads_secrets || reference.kind != SourceKind::Secret)
+            && unless_forbidden(self.fetch(&reference).await)?.is_some();
         if !is_read {
             let sources = &mut self.snapshot.sources;
             if reference.kind == SourceKind::DistributedConfig {
@@ -174,6 +234,28 @@ impl Reader {
                 sources.keys.insert(reference.clone(), None);
             }
             sources.unknown.unread.insert(reference);
+        }
+        Ok(())
+    }
+
+    async fn fetch(&mut self, reference: &SourceRef) -> std::result::Result<(), ApiError> {
+        let (what, name) = (format!("get {reference}"), &reference.name);
+        let cluster = self.cluster.within(&reference.namespace);
+        match reference.kind {
+            SourceKind::ConfigMap => {
+                let api = Api::namespaced(cluster.client, &reference.namespace);
+                let map = call(&what, api.get_opt(name)).await?;
+                self.add_map(reference.clone(), map.as_ref());
+            }
+            SourceKind::Secret => {
+                let secret = call(&what, cluster.secrets().get_opt(name)).await?;
+                let keys = secret.map(|secret| Arc::new(Keys::from(&secret)));
+                self.snapshot.sources.keys.insert(reference.clone(), keys);
+            }
+            SourceKind::DistributedConfig => {
+                let config = call(&what, cluster.configs().get_opt(name)).await?;
+                (self.snapshot.sources.configs).insert(reference.clone(), config.map(Arc::new));
+            }
         }
         Ok(())
     }
@@ -221,6 +303,49 @@ impl Reader {
         self.snapshot.sources.shared.insert(file.clone(), published);
         Ok(())
     }
+}
+
+/// Reads all that a config is rendered from, for a caller that cannot do with a part.
+pub async fn read_whole(cluster: &Cluster, config: &DistributedConfig) -> Result<Sources> {
+    let mut reader = Reader::new(cluster, Sources::default());
+    Box::pin(reader.read(config)).await?;
+    let mut sources = reader.snapshot.sources;
+    // What lies behind a published file is not needed.
+    let users = merged_configs(config, &sources).into_iter();
+    let named: BTreeSet<SourceRef> = users
+        .flat_map(|user| (user.spec.config_refs()).map(|target| config_reference(user, target)))
+        .collect();
+    let unread = part_of(&sources, config).unknown.unread.into_iter();
+    let needed = unread.filter(|of| of.kind != SourceKind::DistributedConfig || named.contains(of));
+    let is_lacking = |file: &SharedRef| {
+        let has_owner = matches!(sources.configs.get(&file.config), Some(Some(_)));
+        has_owner && !sources.shared.contains_key(file)
+    };
+    let files = wanted(config, &sources).into_iter().filter(is_lacking);
+    if let Some(source) = needed.chain(files.map(|file| file.secret())).next() {
+        return Err(CliError::new(format!(
+            "you may not read {}",
+            name_of(&source)
+        )));
+    }
+    sources = part_of(&sources, config);
+    sources.unknown.unread.clear();
+    if !selections(config).unwrap_or_default().is_empty() {
+        // A selected ConfigMap that is held back keeps its published files. The caller reports a
+        // head that cannot be read.
+        let published = read_head(cluster, config).await.ok();
+        let head = published.as_ref().and_then(Published::head);
+        sources.published = head.map(|head| Arc::new(head.bundle.clone()));
+    }
+    Ok(sources)
+}
+
+/// Reads the keys of a ConfigMap or Secret that must exist.
+pub async fn read_keys(cluster: &Cluster, reference: &SourceRef) -> Result<Arc<Keys>> {
+    let mut reader = Reader::new(cluster, Sources::default());
+    reader.fetch(reference).await?;
+    let keys = reader.snapshot.sources.keys.remove(reference).flatten();
+    keys.ok_or_else(|| CliError::not_found(format!("{reference} does not exist")))
 }
 
 fn map_reference(map: &ConfigMap) -> SourceRef {

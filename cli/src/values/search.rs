@@ -54,7 +54,26 @@ pub fn search(entries: Vec<Entry>, text: &str) -> Found {
     };
     for entry in entries {
         let before = found.matches.len();
-        let rows = entry.rows.into_iter().chain(entry.unpublished);
+        let templates = entry
+            .files
+            .iter()
+            .filter(|(_, file)| file.template.is_some());
+        let templates = templates.map(|(path, file)| Row {
+            key: format!("/{path}"),
+            value: file.template.clone().into(),
+            origin: format!(
+                "template of DistributedConfig {}/{}",
+                entry.namespace, entry.name
+            ),
+            unconfirmed: false,
+            published: entry.notes.is_empty() && entry.limits.is_empty(),
+        });
+        let templates: Vec<_> = templates.collect();
+        let rows = entry
+            .rows
+            .into_iter()
+            .chain(entry.unpublished)
+            .chain(templates);
         let matches = rows.filter_map(|row| matching(row, &text));
         found.matches.extend(matches.map(|row| Match {
             namespace: entry.namespace.clone(),

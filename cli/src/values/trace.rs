@@ -11,7 +11,7 @@ use std::{
 
 use quorate_crds::{DistributedConfig, Phase};
 use quorate_resolve::{
-    Merged, Problem, ProblemKind, Problems, Resolution, SourceKind, SourceRef, Sources,
+    Merged, Problem, ProblemKind, Problems, Resolution, SourceKind, SourceRef, Sources, Tree,
     difference::unvalidated,
     files_from::{ALL_NAMES, selections},
     limits::MAX_HOPS,
@@ -51,6 +51,8 @@ pub struct Traced {
     pub doubts: Vec<String>,
     /// Whether a source was written after the status.
     pub is_unseen: bool,
+    /// The pod template of the workload that it protects, if the user may read that.
+    pub template: Option<Arc<Value>>,
     owners: BTreeMap<SourceRef, Arc<Self>>,
 }
 
@@ -135,6 +137,7 @@ impl Tracer {
             resolution,
             doubts,
             is_unseen: currency::is_unseen(config, snapshot),
+            template: snapshot.templates.get(&reference).cloned().flatten(),
             owners,
         });
         if !config.spec.shared_with.is_empty() {
@@ -208,6 +211,44 @@ impl Traced {
             Ok(done) => file.pick_resolved(&self.config, done),
             Err(_) => Ok(file.unknown()),
         }
+    }
+
+    /// The shared files whose public values are not shown, because they also have one from a
+    /// Secret.
+    pub fn skipped_files(&self) -> Vec<&SharedRef> {
+        let is_skipped = |file: &&SharedRef| {
+            let content = self
+                .sources
+                .shared
+                .get(file)
+                .and_then(|of| of.as_ref().ok());
+            let owner = self.owners.get(&file.config);
+            content.is_some_and(|content| content.is_secret)
+                && owner.is_none_or(|owner| owner.may_have_public_values(file))
+        };
+        self.sources.shared.keys().filter(is_skipped).collect()
+    }
+
+    fn may_have_public_values(&self, file: &SharedRef) -> bool {
+        let declared = self
+            .config
+            .spec
+            .files
+            .iter()
+            .find(|of| of.path == file.file);
+        let from = declared
+            .and_then(|of| of.from.as_deref())
+            .unwrap_or_default();
+        let Some(merged) = &self.merged else {
+            return true;
+        };
+        let mut has_some = (merged.gaps().iter()).any(|gap| gap.source.kind != SourceKind::Secret);
+        merged.tree.visit_leaves(&mut |key, leaf| {
+            has_some |= matches!(leaf, Tree::Leaf { .. })
+                && !leaf.secret()
+                && crate::pointer::is_within(key, from.trim_end_matches('/'));
+        });
+        has_some || !self.skipped_files().is_empty()
     }
 
     /// The sources whose values or files are missing from the result.

@@ -153,6 +153,7 @@ fn cluster(server: &Arc<Mutex<ApiServer>>) -> Cluster {
     Cluster {
         client: kube::Client::new(service, "shop"),
         namespace: "shop".into(),
+        named: Vec::new(),
         has_pod_token: false,
     }
 }

@@ -122,3 +122,33 @@ fn a_config_in_an_earlier_wave_gets_a_warning_unless_a_job_needs_it() {
         assert_eq!(found, (0, is_warned), "{own}: {text}");
     }
 }
+
+#[test]
+fn a_limit_is_named_and_a_count_is_never_too_low() {
+    let many = |count: usize, item: &str| {
+        let items = (0..count).map(|number| item.replace('#', &number.to_string()));
+        items.collect::<Vec<_>>().join(",")
+    };
+    let file = "files: [{path: a.yaml}]";
+    let schema = "validation: {schema: {additionalProperties: {type: integer}}}";
+    for (spec, part) in [
+        (
+            format!(
+                "{file}, layers: [{}]",
+                many(65, "{name: l#, inline: {a: 1}}")
+            ),
+            "it has 65 items, and the limit is 64",
+        ),
+        (
+            format!(
+                "{file}, {schema}, layers: [{{name: a, inline: {{{}}}}}]",
+                many(200, "k#: x")
+            ),
+            "32 problems and more",
+        ),
+    ] {
+        let head = "apiVersion: quorate.io/v1alpha1, kind: DistributedConfig, metadata: {name: a}";
+        let (code, text) = lint_folder(&[("a.yaml", &format!("{{{head}, spec: {{{spec}}}}}"))]);
+        assert!(code == 3 && text.contains(part), "{text}");
+    }
+}

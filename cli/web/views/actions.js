@@ -1,7 +1,7 @@
 // Buttons and their confirmation. The plugin decides which are offered, and words their effect.
 
 import { call, useFetched } from "../api.js";
-import { Badge, Icon, Problems, html, sentence } from "../ui.js";
+import { Badge, Icon, Notice, Problems, html, sentence } from "../ui.js";
 import { useLayoutEffect, useRef, useState } from "../vendor/hooks.js";
 import { File } from "./history.js";
 import { WrittenChange } from "./values.js";
@@ -71,8 +71,11 @@ function Dialog({ path, title, actions, offer: { request, effect }, onEnd }) {
   useLayoutEffect(() => dialog.current.showModal(), []);
   const { label, question = label, look = "" } = actions[request.action];
   const query = new URLSearchParams(request);
+  const preview = useFetched(`${path}/preview?${query}`);
+  // Nobody confirms before the warnings are shown.
+  const isBusy = isSent || !(preview.data || preview.error);
   async function send() {
-    if (isSent) return;
+    if (isBusy) return;
     setState({ isSent: true });
     const { data, error } = await call(`${path}/actions?${query}`, { method: "POST" });
     if (data) dialog.current?.close(data.effect);
@@ -91,13 +94,14 @@ function Dialog({ path, title, actions, offer: { request, effect }, onEnd }) {
       <div class="stack">
         <h2 id="question">${question} ${title}?</h2>
         <p id="effect">${sentence(effect)}.</p>
-        <${Preview} path="${path}/preview?${query}" />
+        ${preview.data?.warnings.map((text) => html`<${Notice}>${sentence(text)}.<//>`)}
+        <${Preview} ...${preview} />
         <${Problems} problems=${[error]} />
         <div class="row answers">
           <button autofocus disabled=${isSent} onClick=${() => dialog.current.close()}>
             Cancel
           </button>
-          <button class="primary ${look}" aria-disabled=${isSent} onClick=${send}>${label}</button>
+          <button class="primary ${look}" aria-disabled=${isBusy} onClick=${send}>${label}</button>
         </div>
       </div>
     </dialog>
@@ -105,12 +109,12 @@ function Dialog({ path, title, actions, offer: { request, effect }, onEnd }) {
 }
 
 /** What an action would change. A user may have the right to act, and none to read the files. */
-function Preview({ path }) {
-  const { data, error } = useFetched(path);
+function Preview({ data, error = data?.missing }) {
   if (data?.keys) return html`<${WrittenChange} ...${data} />`;
   if (!data?.files.length) {
-    const missing = error ? `the difference is not shown: ${error}` : "loading the difference…";
-    return html`<p class="preview muted">${sentence(data ? "no file changes." : missing)}</p>`;
+    const text = data ? "no file changes." : "loading the difference…";
+    const missing = error && `the difference is not shown: ${error}`;
+    return html`<p class="preview muted">${sentence(missing ?? text)}</p>`;
   }
   return html`
     <div class="preview" role="group" aria-label="What changes in the files" tabindex="0">

@@ -1,8 +1,9 @@
 // `diff --to-namespace`: the keys that differ between two environments, side by side.
 
-import { useFetched } from "../api.js";
+import { useFollowed } from "../api.js";
 import { Card, Empty, Problems, TableCard, html, sentence } from "../ui.js";
 import { useState } from "../vendor/hooks.js";
+import { File } from "./history.js";
 import { Notes, Value } from "./search.js";
 
 const HOW_TO_START = "start the dashboard with `--to-namespace`, `--to-context` or `-A`.";
@@ -51,7 +52,7 @@ function Choice({ namespace, other }) {
 const labelOf = ({ context, namespace }) => (context ? `${context}:${namespace}` : namespace);
 
 function Comparison({ path }) {
-  const { data, error } = useFetched(path);
+  const { data, error } = useFollowed(path);
   if (error) return html`<${Problems} problems=${[error]} />`;
   if (!data) return html`<${Empty}>Comparing…<//>`;
   const labels = { from: labelOf(data.from), to: labelOf(data.to) };
@@ -65,7 +66,7 @@ function Comparison({ path }) {
   `;
 }
 
-function Pair({ from, to, keys, labels }) {
+function Pair({ from, to, keys, files = [], labels }) {
   const name = from ?? to;
   if (!from || !to) {
     const label = from ? labels.from : labels.to;
@@ -80,5 +81,13 @@ function Pair({ from, to, keys, labels }) {
     [`In ${labels.from}`]: (key) => cell(key.from, key.unknown),
     [`In ${labels.to}`]: (key) => cell(key.to, key.unknown),
   };
-  return html`<${TableCard} title=${name} columns=${columns} rows=${keys} />`;
+  const texts = html`
+    <${Card} title="Files of ${name}, from ${labels.from} to ${labels.to}">
+      <div class="body stack">${files.map((file) => html`<${File} ...${file} />`)}</div>
+    <//>
+  `;
+  return html`
+    <${TableCard} title=${name} columns=${columns} rows=${keys} />
+    ${files.length > 0 && texts}
+  `;
 }

@@ -3,11 +3,20 @@
 import { useFetched } from "../api.js";
 import { Ago, Badge, Card, Empty, Problems, html, shortHash, useFirst } from "../ui.js";
 import { useState } from "../vendor/hooks.js";
+import { WrittenChange } from "./values.js";
 
 const MARKS = { candidate: "busy", current: "good", pinned: "warn", "rolled-back": "bad" };
 const CHANGES = { added: "good", removed: "bad", changed: "busy" };
 
-export function History({ path, status: { candidate }, history, changes, offers, confirm }) {
+export function History({
+  path,
+  status: { candidate },
+  history,
+  changes,
+  offers,
+  rights,
+  confirm,
+}) {
   const entries = candidate ? [{ ...candidate, marks: ["candidate"] }, ...history] : history;
   const [chosen, choose] = useState({});
   if (!entries.length) return html`<${Empty}>Nothing is published yet.<//>`;
@@ -15,7 +24,15 @@ export function History({ path, status: { candidate }, history, changes, offers,
   const to = kept(chosen.to) ?? entries[0].revision;
   const from = kept(chosen.from) ?? entries.find(({ revision }) => revision < to)?.revision ?? to;
   const side = (revision) => (revision === candidate?.revision ? "candidate" : revision);
-  const changeOf = ({ revision }) => changes?.find((change) => change.to?.revision === revision);
+  // A revert names the revision to which the sources have returned, but has not made it.
+  const isReturn = ({ from, outcome }) => !from && ["Reverted", "Untried"].includes(outcome);
+  const changeOf = ({ revision }) =>
+    changes?.findLast((change) => change.to?.revision === revision && !isReturn(change));
+  const diff = `${path}/diff?from=${side(from)}&to=${side(to)}`;
+  const change = changeOf({ revision: to });
+  const details = rights.getHead
+    ? html`<${Diff} key="${from} ${to}" path=${diff} />`
+    : html`<${Keys} path=${path} change=${change} isLast=${change === changes?.[0]} />`;
   const item = (entry) => html`
     <li key=${entry.revision}>
       <button aria-pressed=${entry.revision === to} onClick=${() => choose({ to: entry.revision })}>
@@ -50,7 +67,7 @@ export function History({ path, status: { candidate }, history, changes, offers,
         </ol>
       <//>
       <${Card} title="Revision ${to}" aside=${controls}>
-        <${Diff} key="${from} ${to}" path="${path}/diff?from=${side(from)}&to=${side(to)}" />
+        ${details}
       <//>
     </div>
   `;
@@ -75,6 +92,18 @@ const Entry = ({ revision, marks, hash, time, changedBy, restored, change }) => 
     <${Ago} time=${time} />
   </small>
 `;
+
+/** What a user who may not read the files learns of a change. */
+function Keys({ path, change, isLast }) {
+  const { data } = useFetched(`${path}/change`, change?.time);
+  const keys = keysOf(change);
+  const text = `You may not read the files of a revision.${keys && ` This one has changed ${keys}.`}`;
+  return html`
+    <div class="body stack">
+      ${isLast && data?.keys ? html`<${WrittenChange} ...${data} />` : html`<${Empty}>${text}<//>`}
+    </div>
+  `;
+}
 
 function Diff({ path }) {
   const { data, error } = useFetched(path);

@@ -1,7 +1,7 @@
 // `explain --search`, for the text in the filter of the list of configs.
 
-import { useFetched } from "../api.js";
-import { Badge, Card, Empty, Problems, Table, count, html } from "../ui.js";
+import { useFollowed } from "../api.js";
+import { Badge, Card, Empty, Problems, Table, count, html, marked } from "../ui.js";
 import { useEffect, useState } from "../vendor/hooks.js";
 
 /** A search reads all configs, so it waits until the user has stopped typing. */
@@ -9,8 +9,8 @@ const PAUSE_MILLIS = 400;
 const MAX_NOTES = 5;
 
 /** A value, with what is uncertain about it. */
-export const Value = ({ value, unconfirmed, published = true }) => html`
-  <code class="value">${value}</code>
+export const Value = ({ value, unconfirmed, published = true, part }) => html`
+  <code class="value">${marked(value ?? "", part)}</code>
   ${unconfirmed && html` <${Badge} tone="warn">may be overridden<//>`}
   ${!published && html` <${Badge} tone="warn">as written<//>`}
 `;
@@ -31,20 +31,23 @@ export function Matches({ text }) {
 
 const Searching = () => html`<${Card} title="Keys and values"><${Empty}>Searching…<//><//>`;
 
-const columns = {
-  Name: ({ namespace, name, workload }) => html`
-    <a href="#/configs/${namespace}/${name}/values">${workload ?? name}</a>
+const columnsFor = (text) => ({
+  Name: ({ namespace, name, workload, key }) => html`
+    <a href="#/configs/${namespace}/${name}/values?${new URLSearchParams({ key })}">
+      ${workload ?? name}
+    </a>
     <small>in ${namespace}</small>
   `,
-  Key: ({ key }) => html`<code class="message">${key}</code>`,
-  Value: (row) => html`<p class="message"><${Value} ...${row} /></p>`,
+  Key: ({ key }) => html`<code class="message">${marked(key, text)}</code>`,
+  Value: (row) => html`<p class="message"><${Value} ...${row} part=${text} /></p>`,
   Origin: ({ origin }) => origin,
-};
+});
 
 function Results({ text }) {
-  const { data, error } = useFetched(`search?${new URLSearchParams({ text })}`);
+  const { data, error } = useFollowed(`search?${new URLSearchParams({ text })}`);
   if (error) return html`<${Problems} problems=${[error]} />`;
   if (!data) return html`<${Searching} />`;
+  const columns = columnsFor(text);
   const configs = count(data.configs, "config");
   const scope = html`<p class="muted">${configs} searched, without Secrets</p>`;
   return html`

@@ -1,6 +1,6 @@
 // `explain` as a tree. Values from Secrets never leave the plugin.
 
-import { useFetched } from "../api.js";
+import { useFollowed } from "../api.js";
 import {
   Card,
   Empty,
@@ -10,10 +10,11 @@ import {
   TableCard,
   html,
   matches,
+  parameter,
   sentence,
   useFirst,
 } from "../ui.js";
-import { useState } from "../vendor/hooks.js";
+import { useLayoutEffect, useRef, useState } from "../vendor/hooks.js";
 import { subjectOf } from "./account.js";
 import { Value } from "./search.js";
 
@@ -23,7 +24,7 @@ const MAX_CHANGED_KEYS = 8;
 
 export function Values({ path, status, generation }) {
   const version = [generation, status.revision, status.candidate?.revision, status.phase].join();
-  const { data, error } = useFetched(`${path}/values`, version);
+  const { data, error } = useFollowed(`${path}/values`, version);
   // Without a revision, the note of published values only confirms that the pods have them.
   const isConfirmation = data?.published && !data.revision;
   const unknown = (data?.unknown ?? []).map(unknownText);
@@ -37,15 +38,47 @@ export function Values({ path, status, generation }) {
 const unknownText = ({ source, at }) =>
   `you may not read ${source}${at ? `, which may supply or override values below ${at}` : ""}`;
 
-function Explanation({ copiedValues, ...layered }) {
+/** Marks the key that a search has led to, and scrolls to it. */
+function Name({ pointer, children }) {
+  const mark = useRef();
+  useLayoutEffect(() => mark.current?.scrollIntoView({ block: "center" }), []);
+  return pointer === parameter("key") ? html`<mark ref=${mark}>${children}</mark>` : children;
+}
+
+/** Moves that key to the front if it would lie behind "Show more". */
+function withHitAmong(size, rows = []) {
+  const index = rows.findIndex(({ key }) => key === parameter("key"));
+  return index < size ? rows : [rows[index], ...rows.toSpliced(index, 1)];
+}
+
+const keyCell = ({ key }) => html`<code class="message"><${Name} pointer=${key}>${key}<//></code>`;
+
+function Differences({ rows }) {
+  const stage = (name) => (row) =>
+    row[name]?.value
+      ? html`<p class="message"><${Value} value=${row[name].value} /></p>`
+      : html`<em class="muted">${row[name] ? "not set" : "unknown"}</em>`;
   const columns = {
-    Key: ({ key }) => html`<code class="message">${key}</code>`,
-    Value: ({ value }) => html`<${Value} value=${value} />`,
+    Key: keyCell,
+    Published: stage("published"),
+    ...(rows?.some(({ onTrial }) => onTrial) && { "On trial": stage("onTrial") }),
+    Written: stage("written"),
+    "Written in": ({ origin }) => origin,
+  };
+  return html`<${TableCard} title="Not published" columns=${columns} rows=${rows} />`;
+}
+
+function Explanation({ copiedValues, differences, ...layered }) {
+  const columns = {
+    Key: keyCell,
+    Value: (row) => html`<p class="message"><${Value} ...${row} /></p>`,
     Origin: ({ origin }) => origin,
   };
+  const copied = withHitAmong(50, copiedValues);
   return html`
+    <${Differences} rows=${withHitAmong(50, differences)} />
     ${(layered.layers.length > 0 || !copiedValues) && html`<${Layers} ...${layered} />`}
-    <${TableCard} title="Values in copied files" columns=${columns} rows=${copiedValues} />
+    <${TableCard} title="Values in copied files" columns=${columns} rows=${copied} />
   `;
 }
 
@@ -55,6 +88,7 @@ export function WrittenChange({ change, keys, unknown }) {
   const item = (row) => html`
     <li>
       <code>${row.key}: </code>
+      ${row.old && html`<${Value} value=${row.old} />${" → "}`}
       ${row.origin && html`<${Value} ...${row} published />`}
       ${!row.origin && html`<em>${row.unknown ? "unknown" : "removed"}</em>`}
       <small>${row.origin && ` from ${row.origin}`}</small>
@@ -67,7 +101,7 @@ export function WrittenChange({ change, keys, unknown }) {
         ${change.changeCause && html`<p class="muted">${change.changeCause}</p>`}
         <ul>${keys.map(item)}</ul>
         ${mayHaveMore && html`<p>More keys may have changed. The tab Values has all values.</p>`}
-        <small>You may not read the files, so only the values that are written now are shown.</small>
+        <small>You may not read all files, so earlier values may be missing here.</small>
         ${unknown.map((part) => html`<small>${sentence(unknownText(part))}.</small>`)}
       </div>
     </div>
@@ -79,7 +113,7 @@ function Layers({ keys, layers, revision }) {
   const found = keys.filter(({ key, value, unconfirmedValue, layer, origin }) =>
     matches(filter, key, value ?? unconfirmedValue, layer, origin),
   );
-  const [first, more] = useFirst(found, 300);
+  const [first, more] = useFirst(withHitAmong(300, found), 300);
   const badge = (name) => {
     const tone = TONES[layers.findIndex((layer) => layer.name === name) % TONES.length];
     return name && html`<span class="badge ${tone}">${name}</span>`;
@@ -173,10 +207,11 @@ function leaf(name, key, badge) {
   if (deleted) shown = html`<em class="muted">deleted</em>`;
   return html`
     <div class="leaf">
-      <code>${name}:</code>
+      <code><${Name} pointer=${key.key}>${name}<//>:</code>
       ${shown}
       <span class="origin">
         ${badge(layer)}${inherited && html`<small>from ${origin}</small>`}
+        ${key.outdated && html`<small>changed since</small>`}
         ${overrides && html`<small>overrides ${overrides}</small>`}
       </span>
     </div>

@@ -266,20 +266,17 @@ impl fmt::Display for Problem {
     }
 }
 
-/// All problems of a config: at least one, and at most [`MAX_PROBLEMS`] with the number of the
-/// rest.
+/// All problems of a config: at least one, and at most [`MAX_PROBLEMS`] with a sign that there are
+/// more.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problems(pub Vec<Problem>);
 
 impl Problems {
     pub(crate) fn new(mut list: Vec<Problem>) -> Self {
-        let more = list.len().saturating_sub(MAX_PROBLEMS);
-        if more > 0 {
+        // Some checks stop early, so the number of the rest is not known.
+        if list.len() > MAX_PROBLEMS {
             list.truncate(MAX_PROBLEMS);
-            list.push(Problem::new(
-                ProblemKind::Omitted,
-                format!("and {more} more"),
-            ));
+            list.push(Problem::new(ProblemKind::Omitted, "and more"));
         }
         Self(list)
     }

@@ -1,10 +1,10 @@
 //! Shows a verdict in the status of a workload, where people and deploy tools look.
 //!
-//! Every kind gets a condition of Quorate's own, which is `Unknown` while a change is under way, and
-//! `False` after a failure. A Deployment whose release has failed also gets
-//! `Progressing` with the reason `ProgressDeadlineExceeded`, the only failure that kubectl, Argo CD
-//! and kstatus all know. Its controller would overwrite that, or leave it for the next template.
-//! So admission keeps it for the failed template, and drops it in the first write for another.
+//! Every kind gets a condition of Quorate's own, which is `Unknown` while a change is under way,
+//! and `False` after a failure. A Deployment whose release has failed also gets `Progressing` with
+//! the reason `ProgressDeadlineExceeded`, the only failure that kubectl, Argo CD and kstatus all
+//! know. Its controller would overwrite that, or leave it for the next template. So admission keeps
+//! it for the failed template, and drops it in the first write for another.
 
 use jiff::Timestamp;
 use quorate_client::ApiError;

@@ -5,6 +5,7 @@ use std::{
     collections::{BTreeMap, BTreeSet, HashSet},
 };
 
+use jiff::Timestamp;
 use quorate_crds::DistributedConfig;
 use quorate_judge::{
     Key,
@@ -33,6 +34,36 @@ pub(super) struct ContentSlot {
     epoch: u64,
     last_use: u64,
     known: Option<SourceContent>,
+    /// The number of keys and the time of the last recorded write, when it was last fetched.
+    seen: (usize, Option<Timestamp>),
+    /// When keys were removed by a write that has left no entry in `managedFields`.
+    removed_at: Option<Timestamp>,
+}
+
+impl ContentSlot {
+    /// Notices a removal of keys, which Kubernetes records for no field manager.
+    fn compare_with(&mut self, fetched: &SourceContent, now: Timestamp) {
+        let keys = fetched.keys.as_ref().map_or(0, |keys| keys.0.len());
+        let written_at = fetched.changed.as_ref().map(|change| change.at);
+        let (earlier_keys, earlier_write) = std::mem::replace(&mut self.seen, (keys, written_at));
+        if written_at > earlier_write {
+            self.removed_at = None;
+        } else if keys < earlier_keys {
+            self.removed_at = Timestamp::from_second(now.as_second()).ok();
+        }
+    }
+
+    fn last_change(&self, source: &SourceRef) -> Option<SourceChange> {
+        match self.removed_at {
+            Some(at) => Some(SourceChange {
+                at,
+                changed_by: format!("unknown ({source})"),
+                manager: String::new(),
+                change_cause: None,
+            }),
+            None => self.known.as_ref()?.changed.clone(),
+        }
+    }
 }
 
 impl Store {
@@ -196,6 +227,7 @@ impl Store {
             return;
         };
         let bytes = fetched.bytes();
+        content.compare_with(&fetched, self.clock.now());
         content.known = Some(fetched);
         inner.content_bytes += bytes;
         inner.evict(source);
@@ -219,7 +251,7 @@ impl Store {
         };
         let of_source = |source: &SourceRef| match source.kind {
             SourceKind::DistributedConfig => of_config(&key_of(source)),
-            _ => inner.contents.get(source)?.known.as_ref()?.changed.clone(),
+            _ => inner.contents.get(source)?.last_change(source),
         };
         let references = inner.entries.get(key).map(|entry| &entry.references);
         let sources = references.into_iter().flatten().filter_map(of_source);

@@ -1,6 +1,7 @@
 //! What a viewer, a team's editor and an administrator learn about the configuration.
 
 mod history;
+mod omissions;
 mod previews;
 
 use std::fs;

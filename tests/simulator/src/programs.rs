@@ -77,6 +77,7 @@ impl World {
             let options =
                 Options::parse_from(["kubectl-quorate"].into_iter().chain(line.split(' ')));
             let cluster = Cluster {
+                named: Vec::new(),
                 has_pod_token: false,
                 client: link.client(0),
                 namespace: NAMESPACE.to_owned(),

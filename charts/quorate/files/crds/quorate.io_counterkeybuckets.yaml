@@ -26,7 +26,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: CounterKeyBucket holds idempotency keys of a DistributedCounter, which owns up to 4096 of them. Its name is the counter's uid, a '.', and the first three digits of the keys' hashes. Clients create and change it. If it is deleted, a repeated operation counts twice.
+        description: CounterKeyBucket holds idempotency keys of a DistributedCounter, which owns up to 4096 of them. Its name is the counter's uid, a '.', and the first three digits of the keys' hashes. Clients create and change it. If it is deleted, a repeated operation counts twice. One that is named COUNTER.used has no keys and outlives its counter, so that a new counter of that name waits until it is resumed.
         properties:
           spec:
             description: The idempotency keys of a counter whose hashes begin with the same three digits.

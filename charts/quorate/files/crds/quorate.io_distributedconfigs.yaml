@@ -1557,7 +1557,7 @@ spec:
                         maxLength: 32768
                         type: string
                       cause:
-                        description: Why it last failed or was held.
+                        description: Why it last failed, was held, or was not tried.
                         maxLength: 32768
                         type: string
                       changeCause:
@@ -1775,7 +1775,7 @@ spec:
                           maxLength: 32768
                           type: string
                         cause:
-                          description: Why it last failed or was held.
+                          description: Why it last failed, was held, or was not tried.
                           maxLength: 32768
                           type: string
                         changeCause:

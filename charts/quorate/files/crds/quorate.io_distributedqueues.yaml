@@ -58,8 +58,9 @@ spec:
             properties:
               backoff:
                 description: |-
-                  Delays the redelivery of a released message, unless its consumer chooses a delay. Without
-                  it, the message is redelivered at once, and a short failure can use up all its attempts.
+                  Delays the redelivery of a released message, unless its consumer chooses a delay. By
+                  default, the delay begins at 2s. A queue with maxAttempts has no default, and redelivers at
+                  once.
                 properties:
                   initial:
                     description: The delay after the first attempt, from 1s to 168h. It doubles with each further attempt.
@@ -95,10 +96,10 @@ spec:
                 pattern: ^([0-9]{1,6}[hms]){1,3}$
                 type: string
               maxAttempts:
-                default: 5
                 description: |-
-                  The maximum number of deliveries of a message; 5 by default. After its last attempt expires
-                  or is released, it becomes a dead letter.
+                  The maximum number of deliveries of a message, after which it becomes a dead letter. Without
+                  it, a message that fails is retried for an hour, and at least five times. Only five of its
+                  deliveries may then expire, or be released without a delay.
                 format: int32
                 maximum: 1000.0
                 minimum: 1.0

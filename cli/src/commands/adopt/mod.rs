@@ -30,7 +30,8 @@ use crate::{
     options::{AdoptArgs, WorkloadKind},
     patch::{FIELD_MANAGER, patch_config},
     printer::{Printer, note},
-    revision_store, sources,
+    revision_store,
+    values::reader,
 };
 
 /// A change of a workload that is not stored yet.
@@ -310,7 +311,7 @@ async fn published_files(
     let bundle = head
         .ok_or_else(|| failed("is not published yet: see `status`"))?
         .bundle;
-    for (key, bytes) in &sources::keys(cluster, source).await?.0 {
+    for (key, bytes) in &reader::read_keys(cluster, source).await?.0 {
         let file = bundle.files.get(key);
         let file = file.ok_or_else(|| {
             failed(&format!(

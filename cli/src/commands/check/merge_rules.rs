@@ -12,7 +12,8 @@ use crate::{
     exit::Result,
     format::some_of,
     resolver::resolve,
-    revision_store, sources,
+    revision_store,
+    values::reader,
 };
 
 /// The configs that are read at once.
@@ -54,7 +55,7 @@ async fn of_config(cluster: &Cluster, config: &DistributedConfig) -> Result<Opti
     if !head.is_some_and(|head| MergeRules::of(&head.bundle).are_old()) {
         return Ok(None);
     }
-    let sources = sources::fetch_all(cluster, config).await?;
+    let sources = reader::read_whole(cluster, config).await?;
     Ok(news(config, sources))
 }
 

@@ -14,7 +14,7 @@ use crate::{
         allow::allow_intent,
         check::rights::is_allowed,
         diff,
-        rollback::{pin_intent, undo_intent, unpin_intent},
+        rollback::{pin_intent, risks, target_revision, undo_intent, unpin_intent},
         rollout_control::{
             ControlAction, control_intent, pause_intent, resume_intent, second_try_intent,
         },
@@ -258,6 +258,20 @@ fn fingerprint(config: &DistributedConfig, patch: &Value) -> String {
     ))
 }
 
+/// The warnings that the action's command prints.
+pub async fn warnings(cluster: &Cluster, name: &str, request: &Confirmed) -> Result<Vec<String>> {
+    let config = cluster.config(name).await?;
+    let verb = match request.action {
+        Action::Rollback => "unpin",
+        Action::Undo if config.spec.workload.is_none() => "retry",
+        _ => return Ok(Vec::new()),
+    };
+    Ok(match target_revision(&config, request.to) {
+        Ok(revision) => risks(cluster, &config, revision, verb).await,
+        Err(_) => Vec::new(),
+    })
+}
+
 /// The files that an action would change, in the pods that it concerns.
 pub async fn preview(cluster: &Cluster, name: &str, request: &Confirmed) -> Result<Vec<FileDiff>> {
     use Action::{
@@ -309,18 +323,25 @@ pub async fn apply(cluster: &Cluster, name: &str, confirmed: &Confirmed) -> Resu
         Action::Retry => head_annotations(cluster, name).await?.unwrap_or_default(),
         _ => HeadAnnotations::default(),
     };
-    let intent = confirmed.action.intent(&config, &head, confirmed.to)?;
-    let plan = |config: &DistributedConfig| match (intent.plan)(config)? {
-        PatchPlan::Merge(patch) if fingerprint(config, &patch) != confirmed.fingerprint => {
-            Err(CliError::failed(format!(
-                "DistributedConfig {}/{name} has changed meanwhile: check it, then try again",
-                cluster.namespace
-            )))
-        }
-        plan => Ok(plan),
+    let too_late = || {
+        CliError::failed(format!(
+            "this confirmation came too late, and nothing was done: DistributedConfig {}/{name} has changed meanwhile; check it, then try again",
+            cluster.namespace
+        ))
     };
-    Ok(match patch_config(cluster, name, plan).await? {
-        (config, true) => (intent.effect)(&config),
-        (_, false) => "no change: the config already has this setting".to_owned(),
-    })
+    // The action was offered, so only a later change can have made it impossible or needless.
+    let action = confirmed.action;
+    let intent = (action.intent(&config, &head, confirmed.to)).map_err(|_| too_late())?;
+    let plan = |config: &DistributedConfig| match (intent.plan)(config) {
+        Ok(PatchPlan::Merge(patch))
+            if fingerprint(config, &patch) == confirmed.fingerprint
+                && (action == Action::Rollback
+                    || action.fits(config, Subject::of(config).as_ref())) =>
+        {
+            Ok(PatchPlan::Merge(patch))
+        }
+        _ => Err(too_late()),
+    };
+    let (config, _) = patch_config(cluster, name, plan).await?;
+    Ok((intent.effect)(&config))
 }

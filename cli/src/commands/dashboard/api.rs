@@ -1,6 +1,6 @@
 //! The routes that need the token. None passes a path or a body on to the API server.
 
-use std::sync::Arc;
+use std::{fmt::Debug, sync::Arc};
 
 use axum::{
     Router,
@@ -12,17 +12,18 @@ use http::{StatusCode, request::Parts};
 use k8s_openapi::{NamespaceResourceScope, api::authentication::v1::SelfSubjectReview};
 use kube::{Api, Resource, api::PostParams};
 use quorate_coordination::lock::object_name;
-use serde::Deserialize;
+use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use super::{actions, config::ConfigPage, lists, live, questions};
 use crate::{
     account::evidence::Evidence,
     cluster::{Cluster, call},
-    commands::{diff, explain},
+    commands::diff,
     exit::{CliError, Exit, Result},
     rejected::RejectedChange,
     revision_store::head_annotations,
+    values::{answer::Answer, listing::Places},
 };
 
 /// The cluster and the namespaces that the dashboard shows.
@@ -46,7 +47,11 @@ impl Scope {
         if object_name(namespace).is_err() {
             return Err(CliError::not_found("this is not the name of a namespace"));
         }
-        if !self.all_namespaces && namespace != self.cluster.namespace {
+        let named = &self.cluster.named;
+        let is_shown = self.all_namespaces && named.is_empty()
+            || namespace == self.cluster.namespace
+            || named.iter().any(|name| name == namespace);
+        if !is_shown {
             return Err(CliError::not_found(format!(
                 "this dashboard does not show namespace {namespace}: start one with -n or -A"
             )));
@@ -54,21 +59,26 @@ impl Scope {
         Ok(self.cluster.within(namespace))
     }
 
-    fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(&self) -> Api<K> {
-        let client = self.cluster.client.clone();
-        if self.all_namespaces {
-            Api::all(client)
-        } else {
-            Api::namespaced(client, &self.cluster.namespace)
-        }
+    async fn places<K>(&self) -> Result<Places<K>>
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
+            + Clone
+            + DeserializeOwned
+            + Debug,
+    {
+        Box::pin(Places::of(&self.cluster, self.all_namespaces)).await
     }
 }
 
 pub fn routes(scope: Arc<Scope>) -> Router {
-    let configs = |scope: Scoped| async move { live::respond(lists::configs(scope.api())) };
-    let locks = |scope: Scoped| async move { live::respond(lists::locks(scope.api())) };
-    let counters = |scope: Scoped| async move { live::respond(lists::counters(scope.api())) };
-    let queues = |scope: Scoped| async move { live::respond(lists::queues(scope.api())) };
+    let configs =
+        |scope: Scoped| async move { scope.places().await.map(lists::configs).map(live::respond) };
+    let locks =
+        |scope: Scoped| async move { scope.places().await.map(lists::locks).map(live::respond) };
+    let counters =
+        |scope: Scoped| async move { scope.places().await.map(lists::counters).map(live::respond) };
+    let queues =
+        |scope: Scoped| async move { scope.places().await.map(lists::queues).map(live::respond) };
     let config =
         |Named(cluster, name)| async move { live::respond(ConfigPage::new(cluster, name)) };
     Router::new()
@@ -83,6 +93,7 @@ pub fn routes(scope: Arc<Scope>) -> Router {
         .route("/api/configs/{namespace}/{name}", get(config))
         .route("/api/configs/{namespace}/{name}/values", get(values))
         .route("/api/configs/{namespace}/{name}/diff", get(compare))
+        .route("/api/configs/{namespace}/{name}/change", get(last_change))
         .route("/api/configs/{namespace}/{name}/rejected", get(rejected))
         .route("/api/configs/{namespace}/{name}/evidence", get(evidence))
         .route("/api/configs/{namespace}/{name}/preview", get(preview))
@@ -134,6 +145,7 @@ async fn session(scope: Scoped) -> Response {
         "server": scope.server,
         "user": review.ok().and_then(|review| review.status?.user_info?.username),
         "namespace": (!scope.all_namespaces).then_some(&scope.cluster.namespace),
+        "namespaces": scope.cluster.named,
         "other": scope.other.as_ref().map(|other| {
             json!({"namespace": other.namespace, "context": scope.other_context})
         }),
@@ -149,7 +161,7 @@ async fn ping(scope: Scoped) -> Response {
 }
 
 async fn values(Named(cluster, name): Named) -> Result<Response> {
-    let explanation = Box::pin(explain::fetch(&cluster, &name, "")).await?;
+    let explanation = Box::pin(Answer::read(&cluster, &name)).await?.below("")?;
     Ok(questions::respond_with_texts(json!(explanation)))
 }
 
@@ -162,8 +174,15 @@ struct Sides {
 async fn compare(Named(cluster, name): Named, sides: Query<Sides>) -> Result<Response> {
     let side = |text: &str| text.parse().map_err(CliError::not_found);
     let (from, to) = (side(&sides.from)?, side(&sides.to)?);
-    let difference = Box::pin(diff::fetch(&cluster, &name, from, to)).await?;
-    Ok(respond(&json!(difference)))
+    match Box::pin(diff::fetch(&cluster, &name, from, to)).await {
+        Ok(difference) => Ok(respond(&json!(difference))),
+        Err(error) => Err(questions::without_refusal(&cluster, &name, error).await),
+    }
+}
+
+async fn last_change(Named(cluster, name): Named) -> Result<Response> {
+    let change = Box::pin(questions::last_change(&cluster, &name)).await?;
+    Ok(questions::respond_with_texts(change.unwrap_or(json!({}))))
 }
 
 async fn rejected(Named(cluster, name): Named) -> Result<Response> {
@@ -187,17 +206,19 @@ async fn preview(
     Named(cluster, name): Named,
     request: Query<actions::Confirmed>,
 ) -> Result<Response> {
+    let warnings = Box::pin(actions::warnings(&cluster, &name, &request)).await?;
     let error = match Box::pin(actions::preview(&cluster, &name, &request)).await {
-        Ok(files) => return Ok(respond(&json!({"files": files}))),
-        Err(error) => error,
+        Ok(files) => return Ok(respond(&json!({"files": files, "warnings": warnings}))),
+        Err(error) => questions::without_refusal(&cluster, &name, error).await,
     };
-    if !request.is_about_last_change() {
-        return Err(error);
-    }
-    match Box::pin(questions::last_change(&cluster, &name)).await? {
-        Some(change) => Ok(questions::respond_with_texts(change)),
-        None => Err(error),
-    }
+    let change = if request.is_about_last_change() {
+        Box::pin(questions::last_change(&cluster, &name)).await?
+    } else {
+        None
+    };
+    let mut preview = change.unwrap_or_else(|| json!({"files": [], "missing": error.message}));
+    preview["warnings"] = json!(warnings);
+    Ok(questions::respond_with_texts(preview))
 }
 
 async fn act(

@@ -2,38 +2,59 @@
 
 use std::future::ready;
 
+use futures::future::select_all;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
-use kube::{Api, ResourceExt, api::ListParams};
+use kube::{Api, Resource, ResourceExt, api::ListParams};
 use quorate_coordination::{KubeState, LockState};
 use quorate_crds::{DistributedConfig, DistributedCounter, DistributedQueue, names};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{live::Page, mirror::Mirror};
-use crate::{account::view::StatusView, commands::lock::show::LockView};
+use super::{
+    live::Page,
+    mirror::{Mirror, Viewed},
+};
+use crate::{account::view::StatusView, commands::lock::show::LockView, values::listing::Places};
 
 struct ListPage<V> {
-    mirror: Mirror<V>,
+    /// One for each place that is listed.
+    mirrors: Vec<Mirror<V>>,
+    /// Says which namespaces are left out.
+    note: Option<String>,
     item: fn(&V) -> Value,
 }
 
 impl<V: Send + 'static> Page for ListPage<V> {
     async fn advance(&mut self) {
-        self.mirror.advance().await;
+        select_all(self.mirrors.iter_mut().map(|of| Box::pin(of.advance()))).await;
     }
 
     fn document(&mut self) -> impl Future<Output = Option<Value>> {
-        ready(self.mirror.is_settled().then(|| {
-            let items: Value = self.mirror.views().map(self.item).collect();
-            json!({"items": items, "problems": self.mirror.problems()})
+        ready(self.mirrors.iter().all(Mirror::is_settled).then(|| {
+            let views = self.mirrors.iter().flat_map(Mirror::views);
+            let items: Value = views.map(self.item).collect();
+            let problems = self.mirrors.iter().flat_map(Mirror::problems);
+            let problems: Vec<_> = problems.chain(self.note.clone()).collect();
+            json!({"items": items, "problems": problems})
         }))
     }
 }
 
-pub fn configs(api: Api<DistributedConfig>) -> impl Page {
+fn mirrors<K, V>(apis: Vec<Api<K>>, view: fn(K) -> Viewed<V>) -> Vec<Mirror<V>>
+where
+    K: Resource<DynamicType = ()> + Clone + DeserializeOwned + Send + 'static,
+    V: Send + 'static,
+{
+    let mirror = |api| Mirror::watch(api, ListParams::default(), view);
+    apis.into_iter().map(mirror).collect()
+}
+
+pub fn configs(places: Places<DistributedConfig>) -> impl Page {
     let view = |config| Some(Ok(StatusView::of(&config)));
     ListPage {
-        mirror: Mirror::watch(api, ListParams::default(), view),
+        mirrors: mirrors(places.apis, view),
+        note: places.note,
         item: |status| {
             let mut item = json!(status);
             item["phase"] = status.phase().into();
@@ -42,7 +63,7 @@ pub fn configs(api: Api<DistributedConfig>) -> impl Page {
     }
 }
 
-pub fn locks(api: Api<Lease>) -> impl Page {
+pub fn locks(places: Places<Lease>) -> impl Page {
     let view = |lease: Lease| {
         lease.annotations().get(names::LOCK)?;
         Some(match LockState::from_object(&lease) {
@@ -51,12 +72,13 @@ pub fn locks(api: Api<Lease>) -> impl Page {
         })
     };
     ListPage {
-        mirror: Mirror::watch(api, ListParams::default(), view),
+        mirrors: mirrors(places.apis, view),
+        note: places.note,
         item: |(lease, state)| json!(LockView::of(lease, state, Timestamp::now())),
     }
 }
 
-pub fn counters(api: Api<DistributedCounter>) -> impl Page {
+pub fn counters(places: Places<DistributedCounter>) -> impl Page {
     let view = |counter: DistributedCounter| {
         let (spec, status) = (&counter.spec, counter.status.as_ref());
         // No single cluster knows the value of a counter that several decide on.
@@ -74,12 +96,13 @@ pub fn counters(api: Api<DistributedCounter>) -> impl Page {
         })))
     };
     ListPage {
-        mirror: Mirror::watch(api, ListParams::default(), view),
+        mirrors: mirrors(places.apis, view),
+        note: places.note,
         item: Value::clone,
     }
 }
 
-pub fn queues(api: Api<DistributedQueue>) -> impl Page {
+pub fn queues(places: Places<DistributedQueue>) -> impl Page {
     let view = |queue: DistributedQueue| {
         Some(Ok(json!({
             "namespace": queue.namespace(), "name": queue.name_any(),
@@ -88,7 +111,8 @@ pub fn queues(api: Api<DistributedQueue>) -> impl Page {
         })))
     };
     ListPage {
-        mirror: Mirror::watch(api, ListParams::default(), view),
+        mirrors: mirrors(places.apis, view),
+        note: places.note,
         item: Value::clone,
     }
 }

@@ -8,11 +8,11 @@ use kube::{
     api::ListParams,
     runtime::watcher::{Error, Event},
 };
-use quorate_client::{Backoff, Raw, error_chain, random_seed, requested_delay};
+use quorate_client::{Backoff, Raw, random_seed, requested_delay};
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep};
 
-use crate::listing::is_rejection;
+use crate::listing::{describe, is_forbidden, is_rejection};
 
 /// The most objects of one mirror.
 const MAX_OBJECTS: usize = 20_000;
@@ -84,6 +84,9 @@ impl<V: Send + 'static> Mirror<V> {
                 Ok(Event::InitDone) => Update::ListEnded,
                 Ok(Event::Apply(raw)) => Update::Changed(raw.to_string(), viewed(&raw)),
                 Ok(Event::Delete(raw)) => Update::Changed(raw.to_string(), None),
+                Err(error) if is_forbidden(&error) => {
+                    Update::Failed(format!("you may not list {}s", K::kind(&())))
+                }
                 Err(error) => Update::Failed(format!(
                     "{}s are missing or out of date: {}",
                     K::kind(&()),
@@ -198,15 +201,6 @@ where
         })
     });
     relisting.boxed()
-}
-
-fn describe(error: &Error) -> String {
-    match error {
-        Error::InitialListFailed(kube::Error::Api(status))
-        | Error::WatchStartFailed(kube::Error::Api(status))
-        | Error::WatchFailed(kube::Error::Api(status)) => status.message.clone(),
-        _ => error_chain(error),
-    }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use axum::{
     extract::{Query, State},
     response::Response,
 };
-use quorate_crds::Account;
+use quorate_crds::{Account, names};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ use super::api::{Scope, respond};
 use crate::{
     cluster::Cluster,
     exit::{CliError, Result},
-    pointer,
+    pointer, revision_store,
     values::{self, catalog::Entry, compare::Environment},
 };
 
@@ -86,6 +86,20 @@ pub async fn compare(scope: State<Arc<Scope>>, request: Query<Namespaces>) -> Re
     Ok(respond_with_texts(json!(comparison)))
 }
 
+/// Words the failure to read a revision for a user who may not read the config's files.
+pub async fn without_refusal(cluster: &Cluster, name: &str, error: CliError) -> CliError {
+    let secrets = [names::head_name(name), names::candidate_name(name)];
+    for secret in secrets {
+        if revision_store::get(cluster, &secret)
+            .await
+            .is_err_and(|of| of.code() == Some(403))
+        {
+            return CliError::new("you may not read the Secrets that store these files");
+        }
+    }
+    error
+}
+
 /// The keys of the last change with their written values, for a user who may not read the files.
 /// There is none if the status is about another change.
 pub async fn last_change(cluster: &Cluster, name: &str) -> Result<Option<Value>> {
@@ -117,11 +131,19 @@ pub async fn last_change(cluster: &Cluster, name: &str) -> Result<Option<Value>>
             .filter(|row| pointer::is_within(&row.key, key))
             .peekable();
         if rows.peek().is_none() {
-            let mut hidden = entry.hidden.iter();
-            let is_hidden = hidden.any(|at| pointer::is_within(key, at.trim_end_matches('/')));
-            keys.push(json!({"key": key, "unknown": is_hidden}));
+            keys.push(json!({"key": key, "unknown": entry.may_hide(key)}));
         }
         keys.extend(rows.map(|row| json!(row)));
+    }
+    let published = values::reader::read_head(cluster, &config).await.ok();
+    if let Some(head) = published.as_ref().and_then(|of| of.head()) {
+        let earlier = Entry::of(&traced, Some(head)).rows;
+        for key in &mut keys {
+            let old = earlier
+                .iter()
+                .find(|row| key["key"] == row.key && key["value"] != row.value);
+            key["old"] = json!(old.map(|row| row.value.to_string()));
+        }
     }
     Ok(Some(
         json!({"files": [], "change": change, "keys": keys, "unknown": unknown}),

@@ -30,7 +30,8 @@ use crate::{
     options::EraseArgs,
     printer::{Printer, note},
     resolver::resolve,
-    revision_store, sources,
+    revision_store,
+    values::reader,
 };
 
 /// The document for scripts.
@@ -103,7 +104,7 @@ async fn readers(
         .iter()
         .filter(|config| config.spec.workload.is_none())
     {
-        let sources = sources::fetch_all(cluster, config)
+        let sources = reader::read_whole(cluster, config)
             .await
             .inspect_err(|error| {
                 note(&printable(&format!(
@@ -141,7 +142,7 @@ async fn reader(cluster: &Cluster, config: &DistributedConfig) -> Result<Reader>
     let files = match head {
         Some(head) if observed::gives(cluster, config, &head).await? => head.bundle,
         _ => {
-            let sources = sources::fetch_all(cluster, config).await.ok();
+            let sources = reader::read_whole(cluster, config).await.ok();
             (sources.and_then(|sources| resolve(config, &sources).ok())).unwrap_or_default()
         }
     };

@@ -180,7 +180,7 @@ fn seen(acceptor: &Acceptor) -> Option<Seen> {
 /// Users of one cluster have no right to list those, and get none.
 pub async fn own_views(cluster: &Cluster, options: &ListArgs) -> Vec<LockView> {
     let listing = Listing::<Acceptor>::of(cluster, options, None);
-    let all = listing.list(seen).await.map(|views| views.readable);
+    let all = listing.list_quietly(seen).await.map(|views| views.readable);
     let (mut locks, mut sets) = (Vec::new(), BTreeMap::new());
     for one in all.unwrap_or_default() {
         match one {

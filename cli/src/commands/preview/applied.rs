@@ -1,10 +1,11 @@
 //! The objects as they would be after `kubectl apply`, which keeps what another command has added.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::api::{Api, ApiResource, DynamicObject};
 use quorate_crds::DistributedConfig;
+use quorate_injection::request::list;
 use quorate_resolve::{LAST_APPLIED, SourceKind, SourceRef, Sources, files_from::Labelled};
 use serde_json::{Map, Value, json};
 
@@ -18,6 +19,12 @@ use crate::{
 /// The beginnings of the names of the field managers that deploy manifests.
 const DEPLOY_TOOLS: [&str; 3] = ["helm", "argocd", "kustomize-controller"];
 
+/// The annotation of an object that belongs to a release of Helm.
+const HELM_RELEASE: &str = "meta.helm.sh/release-name";
+
+/// The fields of a config's spec whose removal changes a file.
+const FIELDS_OF_FILES: [&str; 5] = ["layers", "files", "filesFrom", "profiles", "outputs"];
+
 /// The objects of the manifests.
 pub struct Applied {
     pub sources: Sources,
@@ -25,6 +32,8 @@ pub struct Applied {
     pub live_labels: Vec<(SourceRef, quorate_resolve::files_from::Labels)>,
     /// The objects that the user may not read, so that their other keys are not known.
     pub unread: Vec<SourceRef>,
+    /// The keys or fields of each object that its manifest lacks, and that the deploy may remove.
+    pub doubtful: BTreeMap<SourceRef, Vec<String>>,
 }
 
 pub async fn read(cluster: &Cluster, manifests: &Manifests) -> Result<Applied> {
@@ -32,6 +41,7 @@ pub async fn read(cluster: &Cluster, manifests: &Manifests) -> Result<Applied> {
         sources: manifests.sources().0,
         live_labels: Vec::new(),
         unread: Vec::new(),
+        doubtful: BTreeMap::new(),
     };
     for object in &manifests.objects {
         let reference = &object.reference;
@@ -57,7 +67,12 @@ impl Applied {
     /// the manifest stands for it.
     fn update(&mut self, object: &Object, live: &Value) {
         let reference = object.reference.clone();
-        let result = apply(&object.node.value(), live);
+        let manifest = object.node.value();
+        let result = apply(&manifest, live);
+        let kept = kept_keys(&manifest, &result);
+        if !kept.is_empty() && !records_its_last_deploy(live) {
+            self.doubtful.insert(reference.clone(), kept);
+        }
         if reference.kind == SourceKind::DistributedConfig {
             if let Ok(config) = serde_json::from_value(result) {
                 self.sources
@@ -90,8 +105,9 @@ impl Applied {
 fn apply(manifest: &Value, live: &Value) -> Value {
     let last_applied = live["metadata"]["annotations"][LAST_APPLIED].as_str();
     let earlier = last_applied.and_then(|text| serde_json::from_str(text).ok());
-    let earlier = earlier.unwrap_or_else(|| deployed_fields(manifest, live));
-    let mut result = merge(manifest, &earlier, live);
+    // The annotation stays when another tool takes the object over, so both records count.
+    let by_annotation = merge(manifest, &earlier.unwrap_or_default(), live);
+    let mut result = merge(manifest, &deployed_fields(manifest, live), &by_annotation);
     // Only server-side apply stores `KEY:` as an empty value. Any other tool removes the key.
     let mut entries = live["metadata"]["managedFields"]
         .as_array()
@@ -111,6 +127,43 @@ fn apply(manifest: &Value, live: &Value) -> Value {
         result["status"] = status.clone();
     }
     result
+}
+
+/// The keys, and the fields that make files, which the result has although the manifest lacks them.
+fn kept_keys(manifest: &Value, result: &Value) -> Vec<String> {
+    let keys = |part: &str| result[part].as_object().into_iter().flat_map(Map::keys);
+    let makes_files = |key: &&String| FIELDS_OF_FILES.contains(&key.as_str());
+    let all = keys("data")
+        .chain(keys("binaryData"))
+        .chain(keys("spec").filter(makes_files));
+    let is_lacking = |key: &&String| {
+        let mut parts = ["data", "binaryData", "stringData", "spec"].into_iter();
+        parts.all(|part| manifest[part].get(key).is_none())
+    };
+    all.filter(is_lacking).cloned().collect()
+}
+
+/// Whether the object tells which keys its next deploy removes. Helm's client-side apply keeps its
+/// last manifest elsewhere, and Flux also removes what kubectl has added.
+fn records_its_last_deploy(live: &Value) -> bool {
+    let (metadata, entries) = (&live["metadata"], list(&live["metadata"]["managedFields"]));
+    let has = |tool: &str, operation: &str| {
+        let is_of_tool = |entry: &&Value| {
+            entry["manager"]
+                .as_str()
+                .is_some_and(|of| of.starts_with(tool))
+        };
+        entries
+            .iter()
+            .filter(is_of_tool)
+            .any(|entry| entry["operation"] == operation)
+    };
+    let is_of_helm = metadata["annotations"][HELM_RELEASE].is_string() || has("helm", "Update");
+    if is_of_helm {
+        return has("helm", "Apply") && !has("helm", "Update");
+    }
+    !has("kustomize-controller", "Apply")
+        && (metadata["annotations"][LAST_APPLIED].is_string() || has("", "Apply"))
 }
 
 fn merge(manifest: &Value, earlier: &Value, live: &Value) -> Value {

@@ -129,6 +129,9 @@ async fn fill(
         },
         None => None,
     };
+    let doubts = worlds.doubts_about_removals(&new.side, &new.resolution.bundle);
+    let may_remove_keys = !doubts.is_empty();
+    preview.unchecked.extend(doubts);
     let head = match published {
         Published::Head(head) => Some(Some(*head)),
         Published::Nothing => Some(None),
@@ -168,6 +171,10 @@ async fn fill(
                 preview.conclude(Effect::Invalid, problems.to_string());
             }
         }
+    }
+    if preview.effect == Effect::Unchanged && may_remove_keys {
+        preview.conclude(Effect::Unknown, "the preview is incomplete");
+        return Ok(());
     }
     if preview.effect != Effect::Unchanged {
         let unread = worlds.unread_of(&new.side).into_iter();

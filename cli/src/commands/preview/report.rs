@@ -55,18 +55,6 @@ pub enum Effect {
     Unchanged,
 }
 
-impl Effect {
-    const fn words(self) -> &'static str {
-        match self {
-            Self::Invalid => "would be invalid",
-            Self::Unknown => "could be checked only in part",
-            Self::Held => "would hold the change back",
-            Self::Published | Self::RolledOut | Self::Remapped => "would change",
-            Self::Unchanged => "would keep the same files",
-        }
-    }
-}
-
 impl Previews {
     pub fn new(mut configs: Vec<Preview>, unchecked: Vec<String>) -> Self {
         let complete = unchecked.is_empty() && configs.iter().all(|of| of.unchecked.is_empty());
@@ -98,11 +86,11 @@ impl Previews {
     /// Several configs get a summary, and those with the same difference share one text.
     pub fn text(&self, style: Style) -> String {
         let mut sorted: Vec<_> = self.configs.iter().collect();
-        sorted.sort_by_key(|preview| preview.effect);
+        sorted.sort_by_key(|preview| (preview.effect, !preview.differs()));
         let mut text = String::new();
         if sorted.len() > 1 {
-            let alike = sorted.chunk_by(|a, b| a.effect.words() == b.effect.words());
-            let counts = alike.map(|all| format!("{} {}", all.len(), all[0].effect.words()));
+            let alike = sorted.chunk_by(|a, b| a.words() == b.words());
+            let counts = alike.map(|all| format!("{} {}", all.len(), all[0].words()));
             let counts = counts.collect::<Vec<_>>().join(", ");
             let summary = format!("{} configs are affected: {counts}", sorted.len());
             text += &format!("{}\n", style.paint(Tone::Strong, &summary));
@@ -189,6 +177,18 @@ impl Preview {
                 .iter()
                 .any(|file| file.change != FileChange::Unchanged),
             _ => true,
+        }
+    }
+
+    /// How the summary counts it.
+    fn words(&self) -> &'static str {
+        match self.effect {
+            Effect::Invalid => "would be invalid",
+            Effect::Unknown if self.differs() => "would change as far as is known",
+            Effect::Unknown => "could be checked only in part",
+            Effect::Held => "would hold the change back",
+            Effect::Published | Effect::RolledOut | Effect::Remapped => "would change",
+            Effect::Unchanged => "would keep the same files",
         }
     }
 

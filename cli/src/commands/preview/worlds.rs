@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use quorate_crds::DistributedConfig;
 use quorate_resolve::{
-    SourceRef, Sources,
+    Bundle, SourceKind, SourceRef, Sources,
     files_from::{Labels, Selection},
     merge, references,
     shared::{SharedRef, wanted},
@@ -40,6 +40,8 @@ pub struct Worlds<'a> {
     pub configs: Configs,
     /// The objects of the manifests whose present keys the user may not read.
     unread: Vec<SourceRef>,
+    /// The keys of those objects that the deploy may keep or remove.
+    doubtful: BTreeMap<SourceRef, Vec<String>>,
     /// The labels of the manifests' ConfigMaps in the cluster.
     live_labels: Vec<(SourceRef, Labels)>,
     /// The objects of the manifests.
@@ -74,6 +76,7 @@ impl<'a> Worlds<'a> {
             next: with(applied.sources.clone(), &configs),
             configs,
             unread: applied.unread,
+            doubtful: applied.doubtful,
             live_labels: applied.live_labels,
             given: applied.sources,
             tracer: Tracer::default(),
@@ -109,6 +112,38 @@ impl<'a> Worlds<'a> {
     pub fn unread_of(&self, side: &Side) -> Vec<&SourceRef> {
         let used = references(&side.config, &side.sources);
         self.unread.iter().filter(|of| used.contains(of)).collect()
+    }
+
+    /// Names the objects from which the deploy may remove a key that changes a config's files.
+    pub fn doubts_about_removals(&self, side: &Side, files: &Bundle) -> Vec<String> {
+        let matters = |(source, keys): &(&SourceRef, &Vec<String>)| {
+            if source.kind == SourceKind::DistributedConfig {
+                return **source == reference_to(&side.config);
+            }
+            let mut sources = side.sources.clone();
+            let named = sources.keys.get_mut(source).and_then(Option::as_mut);
+            let selected = (sources.labelled.get_mut(source)).and_then(|of| of.keys.as_mut().ok());
+            let mut is_read = false;
+            for content in named.into_iter().chain(selected) {
+                Arc::make_mut(content)
+                    .0
+                    .retain(|key, _| !keys.contains(key));
+                is_read = true;
+            }
+            is_read
+                && !resolve_change(&side.config, &sources, None)
+                    .is_ok_and(|without| without.bundle.files == files.files)
+        };
+        let doubt = |(source, keys): (&SourceRef, &Vec<String>)| {
+            let what = match source.kind {
+                SourceKind::Secret => "keys".to_owned(),
+                _ => keys.join(", "),
+            };
+            format!(
+                "{source} has {what}, which its manifest lacks and the deploy may remove; the object does not record its last manifest"
+            )
+        };
+        self.doubtful.iter().filter(matters).map(doubt).collect()
     }
 
     /// Whether the merged values of a config would change, which a reference without a file passes

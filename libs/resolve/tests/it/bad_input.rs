@@ -564,7 +564,7 @@ fn many_problems_are_counted() {
     assert_eq!(problems.len(), 33);
     assert_eq!(
         (problems[32].kind, problems[32].reason.as_str()),
-        (Omitted, "and 68 more")
+        (Omitted, "and more")
     );
 }
 

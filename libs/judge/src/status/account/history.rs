@@ -103,3 +103,19 @@ pub(super) fn roll_back(change: &mut WorkloadChange, rollback: &RolledBack) {
     let cause = before_next_try(&rollback.reason).unwrap_or(&rollback.reason);
     conclude(change, Outcome::TakenBack, Some(cause));
 }
+
+/// Gives a change that has just become untried its reason, and takes it from one that was tried
+/// after all. It precedes [`conclude`].
+pub(super) fn explain_untried(
+    change: &mut WorkloadChange,
+    outcome: Outcome,
+    reason: impl FnOnce() -> String,
+) {
+    match (change.outcome, outcome) {
+        (Outcome::Untried, Outcome::Untried) => {}
+        (Outcome::Untried, _) => change.cause = None,
+        // The cause of an earlier failure says more.
+        (_, Outcome::Untried) => change.cause = change.cause.take().or_else(|| Some(reason())),
+        _ => {}
+    }
+}

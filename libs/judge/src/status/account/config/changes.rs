@@ -19,7 +19,7 @@ use crate::{
     },
     status::account::{
         About, Reading,
-        history::{MAX_CHANGES, conclude, revision_of, roll_back},
+        history::{MAX_CHANGES, conclude, explain_untried, revision_of, roll_back},
         short_digest,
     },
 };
@@ -125,6 +125,8 @@ impl<'a> Changes<'a> {
                 } else {
                     Outcome::Untried
                 },
+                cause: (!last.outcome.is_failure())
+                    .then(|| "the sources have returned to what the pods have".to_owned()),
                 ..edit::describe(facts, changed, None)
             },
             (None, None) if let Some(first) = edit::first(facts) => first,
@@ -210,6 +212,7 @@ impl<'a> Changes<'a> {
                 }
                 _ => change.outcome,
             };
+            explain_untried(change, outcome, || facts.why_untried(head));
             // A pin that follows a failure changes the outcome, but must not replace the cause.
             let is_explained = change.cause.is_some()
                 && (outcome == change.outcome || change.outcome == Outcome::Failed);

@@ -333,6 +333,21 @@ impl Facts<'_> {
             && health::untried(&rollout, head, self.inputs).is_none()
     }
 
+    /// Why [`Self::was_tried`] is false.
+    fn why_untried(&self, head: &Head) -> String {
+        let rollout = rollout_of(&self.config.spec);
+        let reason = if passed::had_no_pod(head) {
+            "no pod with a sidecar followed the config at that time"
+        } else if !passed::has_trial(&rollout) {
+            "the strategy Immediate gives each change to all pods at once"
+        } else if self.inputs.defaults.was_immediate(head.revision) {
+            "it was published at once"
+        } else {
+            "no pod is known to have read it"
+        };
+        reason.to_owned()
+    }
+
     /// Says so if the pods have the files of another cluster's layers.
     fn other_cluster(&self) -> Option<String> {
         let cluster = self.findings.decided_by.as_ref()?;

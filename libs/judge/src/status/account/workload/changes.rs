@@ -25,8 +25,8 @@ use crate::{
         account::{
             About, Advice, Reading,
             history::{
-                MAX_CHANGES, MAX_NAMES, conclude, note_change_cause, revision_of, roll_back,
-                waiting,
+                MAX_CHANGES, MAX_NAMES, conclude, explain_untried, note_change_cause, revision_of,
+                roll_back, waiting,
             },
         },
         whole_seconds,
@@ -383,6 +383,8 @@ impl<'a> Changes<'a> {
             let change = &mut self.changes[index];
             to.name = to.name.or_else(|| change.to.take()?.name);
             change.to = Some(to);
+            let reason = self.facts.why_untried(change);
+            explain_untried(change, outcome, || reason.to_owned());
             conclude(change, outcome, cause);
         }
         self.record_reverted_sources(reading);

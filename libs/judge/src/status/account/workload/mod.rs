@@ -238,6 +238,20 @@ impl Facts<'_> {
         }
     }
 
+    /// Why no pod has tried a change that the workload now has.
+    fn why_untried(&self, change: &WorkloadChange) -> &'static str {
+        let tries_releases = (self.config.spec.workload.as_ref()).is_some_and(|of| of.releases);
+        if self.workload.state.desired == 0 {
+            "the workload had no pods"
+        } else if change.sources.is_empty() && !tries_releases {
+            "only `quorate.io/protect: releases` tries a pod spec"
+        } else if self.inputs.is_held {
+            "the workload's rollout was paused or held"
+        } else {
+            "no pod was watched with it for a bake time"
+        }
+    }
+
     fn judged(&self, state: WorkloadState, change: Option<&WorkloadChange>) -> Option<String> {
         let change = change.filter(|_| !state.needs_person())?;
         let tries_releases = self.config.spec.workload.as_ref()?.releases;

@@ -1,0 +1,101 @@
+//! What a comparison needs of a config's files besides their values. Pure.
+
+use std::collections::BTreeMap;
+
+use quorate_crds::{File, head::Head};
+use serde_json::json;
+
+use super::{copies, trace::Traced};
+
+/// One file. Nothing in it is from a Secret.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FileText {
+    /// How the file is made, and where it goes.
+    pub definition: String,
+    pub template: Option<String>,
+    /// Whether the values are its own keys, and not the merged ones.
+    pub is_copied: bool,
+    /// Its text, if that is known and has no value from a Secret.
+    pub content: Option<String>,
+}
+
+impl FileText {
+    /// Its definition, followed by its template.
+    pub fn recipe(&self) -> String {
+        self.definition.clone() + self.template.as_deref().unwrap_or_default()
+    }
+}
+
+/// The published files or, without a head, the written ones.
+pub fn of(traced: &Traced, head: Option<&Head>) -> BTreeMap<String, FileText> {
+    let spec = &traced.config.spec;
+    if spec.workload.is_some() {
+        return of_workload(traced, head);
+    }
+    let written = traced.resolution.as_ref().ok();
+    let bundle = head
+        .map(|head| &head.bundle)
+        .or(written.map(|of| &of.bundle));
+    let is_whole = |path: &String| {
+        head.is_some() || written.is_some_and(|of| !of.notes.partial_files.contains_key(path))
+    };
+    let mut all: BTreeMap<_, _> = (spec.files.iter())
+        .map(|file| (file.path.clone(), declared(file)))
+        .collect();
+    let files = bundle.into_iter().flat_map(|bundle| &bundle.files);
+    for (path, file) in files.filter(|(path, file)| !file.secret && is_whole(path)) {
+        let copied = || FileText {
+            definition: format!("mode: {:04o}\n", file.mode),
+            is_copied: true,
+            ..FileText::default()
+        };
+        all.entry(path.clone()).or_insert_with(copied).content = Some(copies::as_text(&file.bytes));
+    }
+    for (index, output) in spec.outputs.iter().enumerate() {
+        let parts = json!({"kind": output.kind, "files": output.files, "variablesFrom": output.variables_from});
+        let text = FileText {
+            definition: format!("{parts:#}\n"),
+            ..FileText::default()
+        };
+        all.insert(format!("spec.outputs[{index}]"), text);
+    }
+    all
+}
+
+/// The names of sources are left out, since environments may name them differently.
+fn declared(file: &File) -> FileText {
+    let kind = match (&file.config_map_key_ref, &file.secret_key_ref) {
+        (_, Some(_)) => "copied from a Secret\n",
+        _ => "",
+    };
+    let fields = [
+        ("from", json!(file.from)),
+        ("format", json!(file.format)),
+        ("dialect", json!(file.dialect)),
+        ("keyCase", json!(file.key_case)),
+    ];
+    let set = fields.into_iter().filter(|(_, value)| !value.is_null());
+    let mut definition = kind.to_owned();
+    definition.extend(set.map(|(name, value)| format!("{name}: {value}\n")));
+    definition += &format!("mode: {:04o}\n", file.mode.unwrap_or(0o444));
+    FileText {
+        definition,
+        template: file.template.clone(),
+        is_copied: file.config_map_key_ref.is_some(),
+        content: None,
+    }
+}
+
+fn of_workload(traced: &Traced, head: Option<&Head>) -> BTreeMap<String, FileText> {
+    let items = copies::contents(traced, head).unwrap_or_default().items;
+    let files = items.into_iter().filter_map(|item| {
+        let text = FileText {
+            definition: format!("mounted at {}\n", item.path?),
+            template: None,
+            is_copied: true,
+            content: Some(copies::as_text(&item.bytes)),
+        };
+        Some((item.name, text))
+    });
+    files.collect()
+}
