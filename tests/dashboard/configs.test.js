@@ -143,7 +143,7 @@ chapter("a user who may not read the files can still act", async () => {
   await shop.grant("editor", "patch");
   await visit(await shop.dashboard("--as=editor"));
   await ask("Abort");
-  await confirm(/^The difference is not shown: .*secrets/);
+  await confirm(/^The difference is not shown: you may not read the Secrets/);
   await shows(page, /^Change rolled back$/, ".title .phase");
 });
 

@@ -674,7 +674,7 @@ async fn recreated_counters_are_distinguished_under_load() {
 }
 
 #[tokio::test]
-async fn a_recreated_counter_is_a_new_counter() {
+async fn a_recreated_counter_gives_no_number() {
     let cluster = &*shared::cluster().await;
     let api = api(cluster).await;
     create(&api, "again", bounded(0, None, None)).await.unwrap();
@@ -688,15 +688,10 @@ async fn a_recreated_counter_is_a_new_counter() {
         .unwrap();
     // The client's cached state belongs to the old counter. Its write, with the old uid and
     // version, must not recreate it.
-    let result = counter.add(1).await;
-    assert!(
-        result.as_ref().is_err_and(CounterError::is_unknown)
-            || result.as_ref().is_ok_and(|a| a.after == 101),
-        "{result:?}"
-    );
-    let before = counter.get().await.unwrap().after;
-    assert!(before <= 101, "nothing was done twice: {before}");
-    assert_eq!(counter.add(1).await.unwrap().after, before + 1);
+    counter.add(1).await.unwrap_err();
+    let refusal = counter.add(1).await.unwrap_err().to_string();
+    assert!(refusal.contains("counter resume again"), "{refusal}");
+    assert!(api.get("again").await.unwrap().status.is_none());
 }
 
 #[tokio::test]

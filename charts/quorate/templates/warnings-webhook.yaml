@@ -74,4 +74,20 @@ webhooks:
       request.userInfo.username != '{{ include "quorate.operatorUser" . }}' &&
       !(dyn(request).?options.?fieldManager.orValue('') in ['quorate-plugin', 'kubectl-quorate']) &&
       (object.metadata.?annotations[?'meta.helm.sh/release-name'].hasValue() || object.metadata.?labels[?'kustomize.toolkit.fluxcd.io/name'].hasValue())
+# Flux reads the health of a Kustomization's objects right after it has applied them. This holds the
+# write that announces those checks, until the statuses are about the ConfigMaps and Secrets.
+- name: flux-health.quorate.io
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  failurePolicy: Ignore
+  timeoutSeconds: 5
+  clientConfig:
+    service: {namespace: {{ .Release.Namespace }}, name: {{ $name }}, port: {{ .Values.injection.webhook.port }}, path: /await-status}
+  rules:
+  - {apiGroups: [kustomize.toolkit.fluxcd.io], apiVersions: ["*"], resources: [kustomizations/status], operations: [UPDATE], scope: Namespaced}
+  matchConditions:
+  - name: begins-its-health-checks
+    expression: >-
+      [dyn(oldObject), dyn(object)].map(version,
+      version.?status.?conditions.orValue([]).exists(c, c.type == 'Healthy' && c.status == 'Unknown')) == [false, true]
 {{- end }}

@@ -955,7 +955,7 @@ mod tests {
         let (report, _) = report(&[("x.yaml", "a: 1\n")], false);
         assert_eq!(
             serde_json::to_string(&report).unwrap(),
-            r#"{"configs":0,"problems":[{"file":"x.yaml","line":1,"column":1,"message":"not a Kubernetes object: apiVersion and kind are required"}],"warnings":[]}"#
+            r#"{"configs":0,"protected":0,"problems":[{"file":"x.yaml","line":1,"column":1,"message":"not a Kubernetes object: apiVersion and kind are required"}],"warnings":[]}"#
         );
     }
 }

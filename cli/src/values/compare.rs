@@ -212,7 +212,7 @@ fn file_differences(from: &Entry, to: &Entry, keys: &[Difference]) -> Vec<FileDi
             all.extend(FileDiff::of_texts(path, texts).filter(|_| !(is_copied && has_key)));
             continue;
         };
-        let definitions = [old, new].map(|file| Some(file.definition.clone()));
+        let definitions = [old, new].map(|file| Some(file.settings()));
         all.extend(FileDiff::of_texts(
             &format!("{path} (settings)"),
             definitions,

@@ -12,6 +12,7 @@ use super::{copies, trace::Traced};
 pub struct FileText {
     /// How the file is made, and where it goes.
     pub definition: String,
+    pub mode: Option<u32>,
     pub template: Option<String>,
     /// Whether the values are its own keys, and not the merged ones.
     pub is_copied: bool,
@@ -20,9 +21,15 @@ pub struct FileText {
 }
 
 impl FileText {
-    /// Its definition, followed by its template.
+    /// Its definition and its mode.
+    pub fn settings(&self) -> String {
+        let mode = self.mode.map(|mode| format!("mode: {mode:04o}\n"));
+        self.definition.clone() + &mode.unwrap_or_default()
+    }
+
+    /// Its settings, followed by its template.
     pub fn recipe(&self) -> String {
-        self.definition.clone() + self.template.as_deref().unwrap_or_default()
+        self.settings() + self.template.as_deref().unwrap_or_default()
     }
 }
 
@@ -45,12 +52,17 @@ pub fn of(traced: &Traced, head: Option<&Head>) -> BTreeMap<String, FileText> {
     let files = bundle.into_iter().flat_map(|bundle| &bundle.files);
     for (path, file) in files.filter(|(path, file)| !file.secret && is_whole(path)) {
         let copied = || FileText {
-            definition: format!("mode: {:04o}\n", file.mode),
+            mode: Some(file.mode),
             is_copied: true,
             ..FileText::default()
         };
         all.entry(path.clone()).or_insert_with(copied).content = Some(copies::as_text(&file.bytes));
     }
+    for (path, file) in head.iter().flat_map(|head| &head.bundle.files) {
+        // The spec may be newer than the revision.
+        all.entry(path.clone()).or_default().mode = Some(file.mode);
+    }
+    all.retain(|path, _| head.is_none_or(|head| head.bundle.files.contains_key(path)));
     for (index, output) in spec.outputs.iter().enumerate() {
         let parts = json!({"kind": output.kind, "files": output.files, "variablesFrom": output.variables_from});
         let text = FileText {
@@ -77,9 +89,9 @@ fn declared(file: &File) -> FileText {
     let set = fields.into_iter().filter(|(_, value)| !value.is_null());
     let mut definition = kind.to_owned();
     definition.extend(set.map(|(name, value)| format!("{name}: {value}\n")));
-    definition += &format!("mode: {:04o}\n", file.mode.unwrap_or(0o444));
     FileText {
         definition,
+        mode: file.mode.map_or(Some(0o444), |mode| mode.try_into().ok()),
         template: file.template.clone(),
         is_copied: file.config_map_key_ref.is_some(),
         content: None,
@@ -91,6 +103,7 @@ fn of_workload(traced: &Traced, head: Option<&Head>) -> BTreeMap<String, FileTex
     let files = items.into_iter().filter_map(|item| {
         let text = FileText {
             definition: format!("mounted at {}\n", item.path?),
+            mode: None,
             template: None,
             is_copied: true,
             content: Some(copies::as_text(&item.bytes)),

@@ -475,7 +475,7 @@ async fn missing_permissions_are_reported() {
     assert_contains(&output.out, &["/server/port   8443    region   base"]);
     assert_contains(
         &output.err,
-        &["the values in the pods' files", "you may not read"],
+        &["the values of the published revision", "you may not read"],
     );
 }
 

@@ -273,6 +273,7 @@ impl Protected<'_> {
         let mut held = Box::pin(holder.hold(&comparison))
             .await
             .map_err(ReadError::Head)?;
+        Box::pin(self.expose_unfit(holder, &comparison, &mut held.holds)).await?;
         let (mut desired, mut findings) =
             Box::pin(self.without(holder, &comparison, &held.holds)).await?;
         if desired.is_err() {
@@ -311,6 +312,30 @@ impl Protected<'_> {
             .chain(held.recheck_after)
             .min();
         Ok((desired, findings, held.holds))
+    }
+
+    /// Ends the wait of a change that a template has brought, if it is refused anyway. Its tool
+    /// must learn that before its release ends, and the failed release must not replace the cause.
+    async fn expose_unfit(
+        &self,
+        holder: &Holder<'_>,
+        comparison: &Comparison<'_>,
+        holds: &mut Holds,
+    ) -> Result<(), RunError> {
+        let namespace = Key::of(self.config).namespace;
+        let is_brought = |source: &Source, hold: &Hold| {
+            let write = self.sources.last_write(&source.within(&namespace));
+            matches!(hold, Hold::PendingRelease | Hold::FailedRelease)
+                && !comparison.content.incomplete.contains(source)
+                && write.is_some_and(|write| status::came_with_template(holder.workload, &write))
+        };
+        let mut others = holds.clone();
+        others.retain(|source, hold| !is_brought(source, hold));
+        if others.len() < holds.len() && self.without(holder, comparison, &others).await?.0.is_err()
+        {
+            *holds = others;
+        }
+        Ok(())
     }
 
     /// The sources that are incomplete, or whose change is refused even alone.

@@ -39,7 +39,8 @@ fn lacks_only_sources(run: &Run) -> bool {
     problems.is_some_and(|Problems(all)| all.iter().all(|of| of.kind == ProblemKind::SourceMissing))
 }
 
-/// Whether the status is about the config's spec, and about a source that no longer exists.
+/// Whether the status is about the config's spec and published revision, and about a source that no
+/// longer exists.
 fn has_lost_source(config: &DistributedConfig, run: &Run) -> bool {
     let Some(status) = &config.status else {
         return false;
@@ -52,6 +53,7 @@ fn has_lost_source(config: &DistributedConfig, run: &Run) -> bool {
     };
     let mut sources = run.snapshot.view.versions();
     status.observed_generation == config.metadata.generation
+        && status.revision == run.snapshot.published()
         && sources.any(|(name, version)| version.is_empty() && has_existed(&name))
 }
 

@@ -3,12 +3,14 @@
 //! Helm 4 writes a ConfigMap, applies the unchanged config, and reads its status at once. The
 //! generation has not changed, so it cannot tell that this status is about the change before. The
 //! webhook therefore holds that write until the status is about the present sources. It does the
-//! same for a failed Deployment that keeps its template, whose correction may be in a ConfigMap. It
-//! admits every request, whatever goes wrong.
+//! same for a failed Deployment that keeps its template, whose correction may be in a ConfigMap.
+//! Flux writes no unchanged object, so the webhook holds the write by which a Kustomization begins
+//! its health checks. It admits every request, whatever goes wrong.
 
 use std::{sync::Arc, time::Duration};
 
 use axum::{Router, body::Body, extract::State, response::IntoResponse, routing::post};
+use futures::{StreamExt, stream};
 use http::StatusCode;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{
@@ -16,10 +18,11 @@ use kube::{
     api::{ApiResource, DynamicObject},
 };
 use quorate_client::{ApiError, found};
-use quorate_crds::{DistributedConfig, WorkloadKind, WorkloadRef};
-use quorate_judge::observed::TemplateKind;
+use quorate_crds::{DistributedConfig, WorkloadRef};
+use quorate_injection::request::list;
+use quorate_judge::{Key, observed::TemplateKind};
 use quorate_resolve::workload::is_name;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::{
     sync::Semaphore,
     time::{sleep, timeout},
@@ -64,54 +67,71 @@ async fn answer(
 ) -> Result<impl IntoResponse, StatusCode> {
     let (body, _waiting) = read_body(body, &holder.waiting_bytes).await?;
     let (request, uid) = review::parse(&body)?;
-    let text = |field: &str| {
-        Some(
-            request[field]
-                .as_str()
-                .filter(|text| is_name(text))?
-                .to_owned(),
-        )
-    };
-    let config = text("namespace").zip(text("name"));
-    let config = match config {
-        Some((namespace, name)) if request["kind"]["kind"] == "Deployment" => {
-            let workload = WorkloadRef {
-                kind: WorkloadKind::Deployment,
-                name,
-            };
-            let configs = holder
-                .operator
-                .store
-                .protections
-                .configs_of(&namespace, &workload);
-            configs.into_iter().next().map(|key| (namespace, key.name))
-        }
-        config => config,
-    };
-    let config = config
-        .filter(|(namespace, _)| holder.operator.serves(namespace) && request["dryRun"] != true);
+    let configs = holder.configs_for(&request);
     drop(request);
-    if let Some((namespace, name)) = config {
-        let current = async {
-            while holder
-                .has_old_status(&namespace, &name)
-                .await
-                .unwrap_or_default()
-            {
+    let current = |config: &Key| {
+        let (holder, config) = (&holder, config.clone());
+        async move {
+            let is_old = || holder.has_old_status(&config.namespace, &config.name);
+            while is_old().await.unwrap_or_default() {
                 sleep(PAUSE).await;
             }
-        };
-        if timeout(LONGEST_DELAY, Box::pin(current)).await.is_err() {
-            tracing::warn!(
-                config = %format_args!("{namespace}/{name}"),
-                "a deploy tool may read the status of the change before, because the new status is late"
-            );
         }
+    };
+    let all = stream::iter(&configs).for_each_concurrent(LOOKS, current);
+    if timeout(LONGEST_DELAY, Box::pin(all)).await.is_err() {
+        tracing::warn!(
+            config = configs.first().map(ToString::to_string),
+            configs = configs.len(),
+            "a deploy tool may read the status of the change before, because the new status is late"
+        );
     }
     Ok(respond(&review::answer(&uid, json!({"allowed": true}))))
 }
 
+/// The namespace, name and kind of each object whose status the tool will read after this request.
+fn objects_of(request: &Value) -> Vec<[&str; 3]> {
+    fn text(value: &Value) -> &str {
+        value.as_str().unwrap_or_default()
+    }
+    let kind = text(&request["kind"]["kind"]);
+    if kind != "Kustomization" {
+        return vec![[text(&request["namespace"]), text(&request["name"]), kind]];
+    }
+    let entries = list(&request["object"]["status"]["inventory"]["entries"]).iter();
+    let ids = entries.map(|entry| text(&entry["id"]).split('_').collect::<Vec<_>>());
+    let object = |id: Vec<_>| match id[..] {
+        [namespace, name, "apps" | "quorate.io", kind] => Some([namespace, name, kind]),
+        _ => None,
+    };
+    ids.filter_map(object).collect()
+}
+
 impl Holder {
+    /// The configs whose status a request waits for.
+    fn configs_for(&self, request: &Value) -> Vec<Key> {
+        let config = |[namespace, name, kind]: [&str; 3]| {
+            let is_served = is_name(namespace) && is_name(name) && self.operator.serves(namespace);
+            let name = is_served.then(|| name.to_owned())?;
+            if kind == "DistributedConfig" {
+                let namespace = namespace.to_owned();
+                return Some(Key { namespace, name });
+            }
+            let workload = WorkloadRef {
+                kind: kind.parse().ok()?,
+                name,
+            };
+            let protections = &self.operator.store.protections;
+            protections
+                .configs_of(namespace, &workload)
+                .into_iter()
+                .next()
+        };
+        let objects = objects_of(request).into_iter();
+        let real = objects.filter(|_| request["dryRun"] != true);
+        real.filter_map(config).collect()
+    }
+
     /// Whether a source or the workload of a config has changed since its status was written. Any
     /// replica may be called, so this reads the API server and not the caches of the leader.
     async fn has_old_status(&self, namespace: &str, name: &str) -> Result<bool, ApiError> {

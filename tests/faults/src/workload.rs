@@ -164,7 +164,7 @@ impl Workload {
             (
                 "DistributedQueue",
                 client::QUEUE,
-                json!({"keepAcknowledged": "2m", "keepDead": "2m"}),
+                json!({"maxAttempts": 5, "keepAcknowledged": "2m", "keepDead": "2m"}),
             ),
         ] {
             let object = json!({

@@ -29,7 +29,8 @@ fn run<T>(work: impl Future<Output = Option<T>>) -> Option<()> {
     runtime.block_on(async { timeout(2 * TTL, work).await.ok()?.map(drop) })
 }
 
-/// Returns a client that reads and replaces `stored`. Its watches are silent.
+/// Returns a client that reads and replaces `stored`. Its watches are silent, and it refuses the
+/// trace of a counter.
 fn api_server(stored: impl Into<Vec<u8>>) -> Client {
     let stored = Arc::new(tokio::sync::Mutex::new(stored.into()));
     let respond = move |request: Request<Body>| {
@@ -39,6 +40,11 @@ fn api_server(stored: impl Into<Vec<u8>>) -> Client {
             sleep(Duration::from_millis(200)).await;
             if request.uri().to_string().contains("watch=true") {
                 return pending().await;
+            }
+            if request.uri().path().ends_with(".used")
+                || request.uri().path().ends_with("/counterkeybuckets")
+            {
+                return Response::builder().status(403).body(Body::empty());
             }
             let mut stored = stored.lock().await;
             if request.method() != Method::GET {

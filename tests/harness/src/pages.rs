@@ -97,7 +97,7 @@ impl<'a> Shell<'a> {
 
     /// Adds the files of the repository that pages name.
     pub fn in_a_clone(self) -> Result<Self> {
-        for name in ["charts", "docs", "sdk", "Cargo.lock"] {
+        for name in ["charts", "docs", "gitops", "sdk", "Cargo.lock"] {
             symlink(root().join(name), self.home.join(name))?;
         }
         Ok(self)

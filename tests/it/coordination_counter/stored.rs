@@ -164,7 +164,17 @@ async fn the_operator_records_the_uids_of_new_objects_only() {
 
 /// Runs the operator's part for counters and queues, with the chart's rights.
 async fn maintain(cluster: &Cluster, env: &TestEnv<'_>) -> tokio::task::JoinHandle<((), ())> {
-    helm::give_operator_rights(cluster, &[]).unwrap();
+    // The tests share their cluster for as long as one of them runs.
+    static SETUP: std::sync::Mutex<()> = std::sync::Mutex::new(());
+    {
+        let _turn = SETUP.lock().unwrap();
+        if cluster
+            .kubectl(&["get", "namespace", "quorate-system"])
+            .is_err()
+        {
+            helm::give_operator_rights(cluster, &[]).unwrap();
+        }
+    }
     let kubeconfig = cluster.kubeconfig_of("quorate-system:quorate-operator");
     let operator = client(&kubeconfig.unwrap()).await.unwrap();
     let served = [env.namespace.clone()];

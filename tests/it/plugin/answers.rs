@@ -97,7 +97,11 @@ impl<'a> Chain<'a> {
             (
                 &production,
                 "app: {pool: 20}",
-                service(&staging, "name: web, file: tested.yaml", "]"),
+                service(
+                    &staging,
+                    "name: web, file: tested.yaml",
+                    ", {path: tested.yaml, from: /app}]",
+                ),
             ),
         ] {
             let password = format!("--from-literal=hunter-key=hunter-{}", env.namespace);

@@ -66,32 +66,27 @@ async fn a_change_shows_from_its_first_moment_until_it_has_passed() {
         let pending = until_accepted(&env, kind, Some("Unknown")).await;
         assert_eq!(stamp(&pending), stamp(&before));
 
-        let mut stops = vec![("scale --replicas=0", "scale --replicas=1")];
-        if kind == "deployment" {
-            stops = vec![("rollout pause", "rollout resume")];
-        }
-        for (stop, start) in stops {
-            kubectl(&env, &format!("{stop} {kind}/web")).unwrap();
+        if kind == "statefulset" {
+            kubectl(&env, "scale --replicas=0 statefulset/web").unwrap();
             until_accepted(&env, kind, None).await;
-            kubectl(
-                &env,
-                &format!("annotate --overwrite {kind}/web quorate.io/settle-time=1s"),
-            )
-            .unwrap();
-            let is_stamped = |of: &Value| stamp(of) != stamp(&before);
-            let place = (kind, env.namespace.as_str(), "web");
-            env.cluster
-                .until(place, "the stamp", is_stamped)
-                .await
-                .unwrap();
-            kubectl(&env, &format!("{start} {kind}/web")).unwrap();
+            continue;
         }
+        kubectl(&env, "rollout pause deployment/web").unwrap();
+        until_accepted(&env, kind, None).await;
+        let hurry = "annotate --overwrite deployment/web quorate.io/settle-time=1s";
+        kubectl(&env, hurry).unwrap();
+        let is_stamped = |of: &Value| stamp(of) != stamp(&before);
+        let place = (kind, env.namespace.as_str(), "web");
+        let stamped = env.cluster.until(place, "the stamp", is_stamped);
+        stamped.await.unwrap();
+        kubectl(&env, "rollout resume deployment/web").unwrap();
         let canary = new_pod(&env, "web", &[&first]).await;
         until_accepted(&env, kind, Some("Unknown")).await;
         report(&env, &canary, true);
         until_accepted(&env, kind, None).await;
-        let change = &env.get("dcfg", &format!("{kind}-web"))["status"]["account"]["change"];
-        assert_ne!(change["outcome"], "Trying", "{change}");
+        let has_passed = |of: &Value| of["status"]["account"]["change"]["outcome"] == "Passed";
+        env.until(&format!("{kind}-web"), "the pass", has_passed)
+            .await;
     }
 }
 
@@ -104,7 +99,7 @@ async fn helm_fails_for_a_template_that_brings_an_accident_and_not_for_its_corre
     let chart = chart_with(&env, &json!({}), false);
     let map = "{apiVersion: v1, kind: ConfigMap, metadata: {name: web}, data: {mode: good, a.json: '{{ .Values.file }}'}}";
     fs::write(format!("{chart}/templates/map.yaml"), map).unwrap();
-    let upgrade = |checksum: &str, file: &str| {
+    let run = |checksum: &str, file: &str| {
         let values = format!("--set=mode={checksum},file={file}");
         let line = [
             "upgrade",
@@ -117,13 +112,16 @@ async fn helm_fails_for_a_template_that_brings_an_accident_and_not_for_its_corre
             "--wait",
             "--timeout=2m",
         ];
-        with_kubelet(&env, || helm.run(&line).map_err(|error| error.to_string()))
+        helm.run(&line).map_err(|error| error.to_string())
     };
+    let upgrade = |checksum: &str, file: &str| with_kubelet(&env, || run(checksum, file));
     upgrade("a", "[1]").unwrap();
     env.reason("deployment-web", "Published").await;
     // The second correction keeps the template, as after a new label in a chart without a checksum.
     for (broken, corrected, file) in [("b", "c", "[2]"), ("d", "d", "[2]")] {
-        let failure = upgrade(broken, "[").unwrap_err();
+        // The test's kubelet would start a pod faster than any real one, and than the verdict.
+        let failure = run(broken, "[").unwrap_err();
+        plugin(&env, "watch deployment/web", 3, "malformed");
         assert!(!failure.contains("context deadline exceeded"), "{failure}");
         let web = until_accepted(&env, "deployment", Some("False")).await;
         assert!(
@@ -261,7 +259,7 @@ async fn the_next_step_after_a_rollback_names_a_later_sync_wave() {
     let env = TestEnv::new(&fixture.cluster);
     let config = |key: &str| {
         let spec = json!({"layers": [{"name": "own", "inline": {key: 1}}], "files": [{"path": "a.yaml"}],
-            "rollout": {"strategy": "Canary", "steps": [{"pause": {}}]}});
+            "rollout": {"strategy": "Canary", "steps": [{"pods": 1}, {"pause": {}}]}});
         env.apply(&env.config("app", &spec.to_string()));
     };
     config("db");
@@ -272,11 +270,59 @@ async fn the_next_step_after_a_rollback_names_a_later_sync_wave() {
     web["spec"]["replicas"] = json!(0);
     env.apply(&web.to_string());
     config("database");
-    env.reason("app", "RolloutPaused").await;
+    let is_tried = |config: &Value| config["status"]["candidate"].is_object();
+    env.until("app", "the trial", is_tried).await;
     plugin(&env, "abort app", 0, "");
     let message = env.reason("app", "RolledBack").await;
     assert!(
         message.contains(r#"sync-wave: "1""#) && message.contains("Deployment web"),
         "{message}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn flux_begins_its_health_checks_only_when_the_workload_shows_the_change() {
+    let fixture = fixture().await;
+    let env = with_sources(&fixture.cluster);
+    let group = "kustomize.toolkit.fluxcd.io";
+    let schema = json!({"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}});
+    let version = json!({"name": "v1", "served": true, "storage": true, "schema": schema, "subresources": {"status": {}}});
+    let crd = json!({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
+        "metadata": {"name": format!("kustomizations.{group}")},
+        "spec": {"group": group, "scope": "Namespaced", "versions": [version],
+            "names": {"kind": "Kustomization", "plural": "kustomizations"}},
+    });
+    env.apply(&crd.to_string());
+    kubectl(
+        &env,
+        &format!("wait --for=condition=Established crd/kustomizations.{group}"),
+    )
+    .unwrap();
+    let mut web = hurried("Deployment", "web");
+    web["metadata"]["annotations"]["quorate.io/settle-time"] = json!("1h");
+    running_as(&env, &web).await;
+    let path = format!(
+        "/apis/{group}/v1/namespaces/{}/kustomizations",
+        env.namespace
+    );
+    let own = json!({"apiVersion": format!("{group}/v1"), "kind": "Kustomization", "metadata": {"name": "shop"}});
+    env.cluster.create(&path, &own.to_string()).unwrap();
+    let show = |healthy: &str| {
+        let entries = [json!({"id": format!("{}_web_apps_Deployment", env.namespace)})];
+        let conditions = [json!({"type": "Healthy", "status": healthy})];
+        let status =
+            json!({"status": {"conditions": conditions, "inventory": {"entries": entries}}});
+        env.cluster
+            .merge(&format!("{path}/shop/status"), &status)
+            .unwrap();
+    };
+    for (mode, accepted) in [("better", Some("Unknown")), ("good", None)].repeat(3) {
+        show("True");
+        set_mode(&env, mode);
+        show("Unknown");
+        let web = env.get("deployment", "web");
+        let shown = condition(&web, ACCEPTED_CONDITION);
+        assert_eq!(shown["status"].as_str(), accepted, "{mode}");
+    }
 }

@@ -33,7 +33,7 @@ async fn a_rejected_source_neither_blocks_a_rotation_nor_returns_with_it() {
     .await;
 
     set_mode(&env, "fixed");
-    until_verdict(&env, ("deployment", "web"), None).await;
+    until_verdict(&env, ("deployment", "web"), Some("RolloutProgressing")).await;
     let fixed = new_pod(&env, "web", &[&first, &canary, &rotated]).await;
     assert_eq!(
         (reads(&env, &fixed).1, password(&env, &fixed)),

@@ -144,7 +144,7 @@ fn kept_keys(manifest: &Value, result: &Value) -> Vec<String> {
 }
 
 /// Whether the object tells which keys its next deploy removes. Helm's client-side apply keeps its
-/// last manifest elsewhere, and Flux also removes what kubectl has added.
+/// last manifest elsewhere, and Flux and `kubectl replace` also remove what others have added.
 fn records_its_last_deploy(live: &Value) -> bool {
     let (metadata, entries) = (&live["metadata"], list(&live["metadata"]["managedFields"]));
     let has = |tool: &str, operation: &str| {
@@ -162,8 +162,9 @@ fn records_its_last_deploy(live: &Value) -> bool {
     if is_of_helm {
         return has("helm", "Apply") && !has("helm", "Update");
     }
-    !has("kustomize-controller", "Apply")
-        && (metadata["annotations"][LAST_APPLIED].is_string() || has("", "Apply"))
+    let is_applied = metadata["annotations"][LAST_APPLIED].is_string() || has("", "Apply");
+    let removes_all = has("kustomize-controller", "Apply") || has("kubectl-replace", "Update");
+    (is_applied || has("kubectl-create", "Update")) && !removes_all
 }
 
 fn merge(manifest: &Value, earlier: &Value, live: &Value) -> Value {

@@ -39,7 +39,7 @@ async fn values_in_another_form_are_the_same_values() {
     let assert_from_files = async || {
         let shown = env.run("explain web").await;
         assert!(
-            shown.out.contains("8443") && !shown.out.contains("9999"),
+            shown.out.contains("8443         region (changed since)"),
             "{shown:?}"
         );
         assert_contains(&shown.err, &["the current layers differ"]);

@@ -99,7 +99,7 @@ async fn accidents_of_a_source_publish_nothing() {
     env.map("own", "v.yaml", "");
     assert_eq!(revision_at(&env, "TransitionDenied").await, 1);
     env.kubectl(&["delete", "configmap", "own"]).unwrap();
-    assert_eq!(revision_at(&env, "SourceMissing").await, 1);
+    assert_eq!(plugin(&env, "watch web --timeout 2s", "").0, Some(4));
     env.map("own", "v.yaml", "X: 2");
     assert_eq!(revision_at(&env, "Published").await, 1);
     // The control: a source that stays away is left out.

@@ -43,10 +43,11 @@ impl DeadLetters {
             sequence,
         } = self;
         let name = queue.name.as_deref().unwrap_or_default();
+        let namespace = queue.namespace.as_deref().unwrap_or_default();
         let note = format!(
             "message number {sequence} has no attempts left, and is not delivered again (dead \
-             letters: {count}): `kubectl quorate queue dead {name}` shows why, and `kubectl quorate \
-             queue redrive {name}` delivers them again"
+             letters: {count}): `kubectl quorate queue dead {name} -n {namespace}` shows why, and \
+             `kubectl quorate queue redrive {name} -n {namespace}` delivers them again"
         );
         Event {
             metadata: ObjectMeta {

@@ -50,7 +50,14 @@ fn queue_state(uid: &str, spec: DistributedQueueSpec) -> QueueState {
 }
 
 fn store() -> SimStore {
-    SimStore::new(queue_state("u", DistributedQueueSpec::default()))
+    SimStore::new(queue_state("u", five_attempts()))
+}
+
+fn five_attempts() -> DistributedQueueSpec {
+    DistributedQueueSpec {
+        max_attempts: Some(5),
+        ..DistributedQueueSpec::default()
+    }
 }
 
 fn session(name: &str, rate: f64) -> Session {
@@ -359,11 +366,8 @@ async fn released_messages_return_until_the_last_attempt() {
         Some("delivered 3 times, which is the limit: no such order")
     );
     assert_eq!(queue.length().await.unwrap().dead, 1);
-    assert_eq!(
-        queue.send("y", Some("n")).await.unwrap().state,
-        QueueItemState::Dead,
-        "its name is in use"
-    );
+    let repeated = queue.send("y", Some("n")).await;
+    assert!(matches!(repeated, Err(QueueError::DeadLetter { .. })));
     assert_eq!(queue.redrive(None).await.unwrap(), 1);
     let again = queue.receive(None, seconds(1)).await.unwrap().unwrap();
     assert_eq!(
@@ -791,7 +795,7 @@ impl Plan {
 async fn play(plan: &Plan) -> (Arc<History>, Vec<ItemChange>) {
     let spec = DistributedQueueSpec {
         visibility_timeout: Span::of_seconds(10),
-        ..DistributedQueueSpec::default()
+        ..five_attempts()
     };
     let store = SimStore::new(queue_state("u", spec));
     store.inject(plan.faults.clone());

@@ -64,8 +64,8 @@ pub use notices::Notice;
 pub use outputs::{add_output_writers, with_rejected_outputs};
 pub use pod_specs::with_releases;
 pub use protection::{
-    on_workload, reference, refusal_event, refused_with_template, with_leftovers, with_restart,
-    workload_event, workload_verdict,
+    came_with_template, on_workload, reference, refusal_event, refused_with_template,
+    with_leftovers, with_restart, workload_event, workload_verdict,
 };
 pub use restart_limits::restart_limits;
 pub use returns::RETURNED;

@@ -24,7 +24,7 @@ use crate::{
         facts::{RolloutInputs, Times, Traits, words::name_list},
         sources::Hold,
     },
-    observed::{ObservedWorkload, ShownVerdict, TemplateId},
+    observed::{LastWrite, ObservedWorkload, ShownVerdict, TemplateId},
 };
 
 /// The reason of a Deployment's verdict by which the chart's webhook selects its status.
@@ -126,6 +126,16 @@ pub(super) fn leak(head: &Head, inputs: &RolloutInputs) -> Option<String> {
     Some(format!("new pods still get traffic {why}: {names}"))
 }
 
+/// Whether the write of a source and the workload's present template belong to one deploy.
+#[must_use]
+pub fn came_with_template(workload: &ObservedWorkload, write: &LastWrite) -> bool {
+    // The tool's time also moves when it changes another field of the workload.
+    let template_age = write.at.duration_since(workload.template_seen_at).as_secs();
+    let mut deploy = workload.template_write.iter();
+    deploy.any(|deploy| write.tool == deploy.tool && write.at <= deploy.at)
+        && template_age < Times::WATCH_LAG
+}
+
 /// A source whose refused change has come with a Deployment's present template, in one deploy.
 #[must_use]
 pub fn refused_with_template<'a>(
@@ -133,17 +143,13 @@ pub fn refused_with_template<'a>(
     present: &Content,
     findings: &'a Findings,
 ) -> Option<&'a Source> {
-    let deploy = workload.template_write.as_ref()?;
     let is_refused = |lacking: &&LackingSource| {
         // What is missing may still arrive.
         lacking.hold == Some(Hold::Unfit) && !present.incomplete.contains(&lacking.source)
     };
     let came_with_it = |lacking: &&LackingSource| {
-        findings.writes.get(&lacking.source).is_some_and(|write| {
-            // The tool's time also moves when it changes another field of the workload.
-            let template_age = write.at.duration_since(workload.template_seen_at).as_secs();
-            write.tool == deploy.tool && write.at <= deploy.at && template_age < Times::WATCH_LAG
-        })
+        let write = findings.writes.get(&lacking.source);
+        write.is_some_and(|write| came_with_template(workload, write))
     };
     let brought = findings
         .lacking

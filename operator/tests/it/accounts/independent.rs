@@ -85,7 +85,7 @@ async fn a_password_passes_each_kind_of_held_edit() {
                     .await;
             }
         }
-        pass(3).await;
+        pass(16).await;
         let before = story.account();
         rotate(&story, "hunter3").await;
         has(&story, 20, "hunter3");

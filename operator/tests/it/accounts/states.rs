@@ -77,7 +77,7 @@ async fn a_change_reaches_no_pod() {
     story.write("pool: [").await;
     is_in_file(&story, "malformed", Held, &[]);
     story.shop.api.remove(&format!("{MAPS}/web-prod"));
-    pass(3).await;
+    pass(16).await;
     is_in_file(&story, "source-missing", Held, &[]);
     story.size(20).await;
     is_in_file(&story, "changed-back", Stable, &[]);

@@ -40,7 +40,7 @@ async fn explain_shows_the_published_the_tried_and_the_written_value_of_a_dotted
     let env = namespace(&fixture.cluster);
     kubectl(&env, "create configmap web --from-literal=pool.size=2000").ok();
     let spec = format!(
-        "{{layers: [{OWN}], files: [{{path: a.yaml}}], rollout: {{strategy: Canary, steps: [{{pods: 1, pause: {{}}}}]}}}}"
+        "{{layers: [{OWN}], files: [{{path: a.yaml}}], rollout: {{strategy: Canary, steps: [{{pods: 1}}]}}}}"
     );
     env.apply(&env.config("web", &spec));
     bind(&env, "viewer", "view").await;

@@ -22,7 +22,7 @@ fn store_with_backoff(initial: u64, max: Option<u64>) -> SimStore {
             initial: Span::of_seconds(initial),
             max: max.map(Span::of_seconds),
         }),
-        ..DistributedQueueSpec::default()
+        ..super::five_attempts()
     };
     SimStore::new(queue_state("u", spec))
 }
