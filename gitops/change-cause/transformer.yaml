@@ -3,4 +3,4 @@ kind: PatchTransformer
 metadata: {name: change-cause}
 target: {kind: Deployment|StatefulSet|DaemonSet|Job, annotationSelector: kubernetes.io/change-cause}
 patch: |
-  - {op: remove, path: /spec/template/metadata/annotations/kubernetes.io~1change-cause}
+  - {op: add, path: /spec/template/metadata/annotations/kubernetes.io~1change-cause, value: ""}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measures `explain --search` over 100 and over 1,000 configs, which each have a ConfigMap with 20
+# Measures each question over 100 and over 1,000 configs, which each have a ConfigMap with 20
 # keys, a password, and shared defaults. Prints the median of five runs.
 #
 #   target/debug/with-operator tests/bench/search.sh [PLUGIN]
@@ -33,10 +33,17 @@ for count in 100 1000; do
     sleep 3
   done
 done
+next=$(mktemp)
+trap 'rm "$next"' EXIT
+manifests 2 | sed 's/db-1/db-0/' | sed -n '5,6p' >"$next"
 for count in 100 1000; do
-  for _ in {1..5}; do
-    start=$(date +%s%N)
-    "$plugin" -n "search-$count" explain --search host=db-42 >/dev/null 2>&1
-    echo $((($(date +%s%N) - start) / 1000000))
-  done | sort -n | sed -n "3s/.*/$count configs: & ms/p"
+  for question in "explain --search host=db-42" "explain c1" history "diff -f $next" \
+    "diff --to-namespace search-$count"; do
+    read -ra words <<<"$question"
+    for _ in {1..5}; do
+      start=$(date +%s%N)
+      "$plugin" -n "search-$count" "${words[@]}" >/dev/null 2>&1
+      echo $((($(date +%s%N) - start) / 1000000))
+    done | sort -n | sed -n "3s|.*|$count configs, $question: & ms|p"
+  done
 done

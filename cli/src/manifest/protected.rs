@@ -8,6 +8,7 @@ use quorate_resolve::{
     workload::{Content, Found, origin, uses_within},
 };
 use serde_json::Value;
+use similar::TextDiff;
 
 use super::{
     objects::{Foreign, Manifests},
@@ -50,7 +51,15 @@ pub fn check(manifests: &Manifests, namespace: &str, found: &mut PodFindings) ->
             );
             found.warnings.push(object.finding(place, reason));
         }
-        count += usize::from(places.iter().any(|place| value_at(object, place).is_some()));
+        let asks = places.iter().any(|place| value_at(object, place).is_some());
+        for place in places.iter().filter(|_| !asks) {
+            let (parent, _) = place.split_at(place.len() - 1);
+            if let Some(key) = misspelt_key(&value_at(object, parent).unwrap_or_default()) {
+                let reason = format!("{key} protects nothing: write {PROTECT}");
+                found.problems.push(object.finding(parent, reason));
+            }
+        }
+        count += usize::from(asks);
         if let Ok(kind) = kind.parse() {
             Workload {
                 object,
@@ -61,6 +70,12 @@ pub fn check(manifests: &Manifests, namespace: &str, found: &mut PodFindings) ->
         }
     }
     count
+}
+
+/// A key that differs from `quorate.io/protect` in a letter or two.
+fn misspelt_key(annotations: &Value) -> Option<String> {
+    let is_close = |key: &&String| TextDiff::from_chars(key.as_str(), PROTECT).ratio() > 0.9;
+    annotations.as_object()?.keys().find(is_close).cloned()
 }
 
 fn value_at(object: &Foreign, path: &[&str]) -> Option<Value> {

@@ -64,8 +64,7 @@ pub struct Entry {
     pub secret_prefixes: Vec<String>,
     /// The files, by their names.
     pub files: BTreeMap<String, FileText>,
-    /// Whether some pods have other values than the rows, because of a change that is being tried
-    /// or was halted.
+    /// Whether some pods have other values than the rows, because a change is on trial.
     pub is_split: bool,
     /// Why the rows are incomplete, or may not be what the pods have.
     pub limits: Vec<String>,
@@ -242,8 +241,18 @@ impl Entry {
         self.files = texts::of(traced, head);
         let status = traced.config.status.as_ref();
         let state = status.and_then(|of| Some(of.account.as_ref()?.state));
-        self.is_split =
-            status.is_some_and(|of| of.candidate.is_some()) || state == Some(WorkloadState::Halted);
+        self.is_split = status.is_some_and(|of| of.candidate.is_some());
+        let has_two_versions = matches!(
+            state,
+            Some(WorkloadState::Trying | WorkloadState::RollingOut | WorkloadState::Halted)
+        );
+        if self.workload.is_some() && has_two_versions {
+            let state = currency::unfinished(&traced.config).unwrap_or_default();
+            (self.limits).push(format!(
+                "the values of the older pods of {title} are left out: {state}"
+            ));
+        }
+        self.limits.extend(copies::running_pods_may_differ(traced));
         for file in traced.skipped_files() {
             self.limits.push(format!(
                 "{title} lacks the values of file {} of {}, because that file also has a value from a Secret",
@@ -260,7 +269,6 @@ impl Entry {
         }
         match (copies::contents(traced, head), &self.workload) {
             (Some(contents), _) => {
-                self.hidden.extend(contents.secret_variables);
                 self.secret_prefixes = contents.secret_prefixes;
             }
             (None, Some(workload)) => self.limits.push(format!(

@@ -23,6 +23,8 @@ pub struct Item {
     pub source: Option<Source>,
     /// Where the file is mounted. Absent for a variable.
     pub path: Option<String>,
+    /// Whether a running container keeps what it has started with.
+    pub is_read_once: bool,
     /// Whether a Secret in a later `envFrom` may override it.
     pub is_unconfirmed: bool,
 }
@@ -66,6 +68,7 @@ impl Contents {
             bytes: bytes.to_vec(),
             source,
             path: None,
+            is_read_once: true,
             is_unconfirmed: false,
         };
         for entry in list(&container["envFrom"]) {
@@ -95,9 +98,13 @@ impl Contents {
                 (self.secret_variables).push(format!("/{scope}{}", pointer::escaped(name)));
                 continue;
             } else if from.is_object() {
-                variable(name, from.to_string().as_bytes(), None)
+                variable(name, field_of(from).as_bytes(), None)
             } else {
-                variable(name, text(&entry["value"]).as_bytes(), None)
+                let (value, is_unconfirmed) = expanded(text(&entry["value"]), &variables);
+                Item {
+                    is_unconfirmed,
+                    ..variable(name, value.as_bytes(), None)
+                }
             };
             variables.insert(name.to_owned(), item);
         }
@@ -140,10 +147,41 @@ impl Contents {
                 bytes: bytes.clone(),
                 source: Some(source),
                 path: Some(path),
+                is_read_once: !text(&mount["subPath"]).is_empty(),
                 is_unconfirmed: false,
             });
         }
     }
+}
+
+/// Replaces each `$(NAME)` of an earlier variable, as kubelet does. Also returns whether a Secret
+/// may override such a variable.
+fn expanded(mut rest: &str, earlier: &BTreeMap<String, Item>) -> (String, bool) {
+    let (mut value, mut is_unconfirmed) = (String::new(), false);
+    while let Some((before, after)) = rest.split_once('$') {
+        value += before;
+        let reference = after.strip_prefix('(').and_then(|of| of.split_once(')'));
+        if let Some((item, after)) =
+            reference.and_then(|(name, after)| Some((earlier.get(name)?, after)))
+        {
+            value += &String::from_utf8_lossy(&item.bytes);
+            (rest, is_unconfirmed) = (after, is_unconfirmed || item.is_unconfirmed);
+        } else {
+            value.push('$');
+            rest = after.strip_prefix('$').unwrap_or(after);
+        }
+    }
+    (value + rest, is_unconfirmed)
+}
+
+/// Names the field of the pod that a variable is taken from.
+fn field_of(from: &Value) -> String {
+    let names = [
+        &from["fieldRef"]["fieldPath"],
+        &from["resourceFieldRef"]["resource"],
+    ];
+    let name = names.into_iter().find_map(Value::as_str);
+    format!("({})", name.map_or_else(|| from.to_string(), str::to_owned))
 }
 
 /// Where a file of a volume is in the container. Returns `None` if a `subPath` hides it.

@@ -125,6 +125,25 @@ pub fn contents(traced: &Traced, head: Option<&Head>) -> Option<Contents> {
     Some(Contents::of(template, &lookup))
 }
 
+/// Says why running pods of a protected workload may have other values than its next pod gets.
+pub fn running_pods_may_differ(traced: &Traced) -> Option<String> {
+    let status = traced.config.status.as_ref()?;
+    let items = contents(traced, None)?.items.into_iter();
+    let read_once =
+        items.filter_map(|item| Some(item.source.filter(|_| item.is_read_once)?.to_string()));
+    let live: BTreeSet<_> = read_once
+        .filter(|of| status.live_sources.contains_key(of))
+        .collect();
+    let has_pods = status.account.as_ref().is_some_and(|of| of.desired > 0);
+    (has_pods && !live.is_empty()).then(|| {
+        format!(
+            "the pods of {} keep what they have read at their start from {}, which is live",
+            reference_to(&traced.config),
+            Vec::from_iter(live).join(", ")
+        )
+    })
+}
+
 fn of_containers(config: &DistributedConfig, contents: Contents) -> Vec<CopiedValue> {
     let namespace = reference_to(config).namespace;
     let workload = config.spec.workload.as_ref().map(|of| of.reference());

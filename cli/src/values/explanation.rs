@@ -164,6 +164,20 @@ pub fn explain(
     all.revision = head.map(|head| head.revision);
     all.published = head.is_some() || traced.doubts.is_empty();
     all.copied_values = copies::values(traced, head);
+    let secret_variables = copies::contents(traced, head).map(|of| of.secret_variables);
+    all.keys.extend(
+        secret_variables
+            .into_iter()
+            .flatten()
+            .map(|key| ExplainedKey {
+                key,
+                secret: true,
+                ..ExplainedKey::default()
+            }),
+    );
+    if let (Some(note), Some(doubt)) = (&mut all.note, copies::running_pods_may_differ(traced)) {
+        *note = format!("{note}; but {doubt}");
+    }
     if all.layers.is_empty() && !config.spec.files_from.is_empty() {
         all.keys.clear();
     }

@@ -3,7 +3,10 @@
 use serde::Serialize;
 use serde_json::Value;
 
-use super::catalog::{self, Entry, Progress, Row};
+use super::{
+    catalog::{self, Entry, Progress, Row},
+    texts::FileText,
+};
 use crate::{cluster::Cluster, exit::Result};
 
 /// The result of a search.
@@ -68,7 +71,22 @@ pub fn search(entries: Vec<Entry>, text: &str) -> Found {
             unconfirmed: false,
             published: entry.notes.is_empty() && entry.limits.is_empty(),
         });
-        let templates: Vec<_> = templates.collect();
+        let is_renamed = |(name, file): &(&String, &FileText)| {
+            let key = name.rsplit('/').next().unwrap_or_default();
+            entry.workload.is_some() && !file.definition.trim_end().ends_with(key)
+        };
+        let mounts = entry
+            .files
+            .iter()
+            .filter(is_renamed)
+            .map(|(name, file)| Row {
+                key: format!("/{name}"),
+                value: file.definition.trim_end().into(),
+                origin: entry.workload.clone().unwrap_or_default(),
+                unconfirmed: false,
+                published: true,
+            });
+        let templates: Vec<_> = templates.chain(mounts).collect();
         let rows = entry
             .rows
             .into_iter()

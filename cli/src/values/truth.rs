@@ -200,6 +200,14 @@ fn the_same_means_that_the_pods_get_the_same() {
 }
 
 #[test]
+fn a_variable_has_the_values_of_the_earlier_ones_that_it_names() {
+    let env = json!([{"name": "A", "value": "eu"}, {"name": "B", "value": "$(A) $$(A) $(C) $1"}]);
+    let template = json!({"spec": {"containers": [{"env": env}]}});
+    let items = super::containers::Contents::of(&template, &|_| None).items;
+    assert_eq!(items[1].bytes, b"eu $(A) $(C) $1");
+}
+
+#[test]
 fn a_search_finds_exactly_what_the_container_gets() {
     for seed in 0..300 {
         for text in ["red", "green", "blue"] {

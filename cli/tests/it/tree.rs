@@ -92,6 +92,11 @@ fn the_annotation_alone_is_checked_beside_the_files_of_kustomize() {
         ]);
         assert!(found == code && text.contains(part), "{value}: {text}");
     }
+    let (code, text) = lint_folder(&[("web.yaml", &deployment.replace("protect", "protcet"))]);
+    assert!(
+        code == 3 && text.contains("protcet protects nothing"),
+        "{text}"
+    );
 }
 
 #[test]

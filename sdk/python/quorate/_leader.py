@@ -1,6 +1,5 @@
 """Stops a leader that no signal can reach, by an exception in its thread."""
 
-import ctypes
 import inspect
 import sys
 import threading
@@ -12,6 +11,14 @@ from ._grant import SHORTEST_PAUSE
 from ._interrupt import Interrupt, is_shielded
 from ._lock import Lock
 
+try:
+    import ctypes
+
+    CAN_RAISE = hasattr(ctypes, "pythonapi")
+except ImportError:
+    # A minimal image may lack libffi. Work that outlasts its lock is then only logged.
+    CAN_RAISE = False
+
 
 def _set_exception(thread: int, kind: type[BaseException] | None) -> None:
     """Has the thread raise before its next instruction. `None` withdraws a waiting exception."""
@@ -21,7 +28,7 @@ def _set_exception(thread: int, kind: type[BaseException] | None) -> None:
 
 def _has_own_thread() -> bool:
     # Under gevent, the exception would hit whichever greenlet happens to run.
-    return hasattr(ctypes, "pythonapi") and inspect.isbuiltin(threading.get_ident)
+    return CAN_RAISE and inspect.isbuiltin(threading.get_ident)
 
 
 def run_interruptibly(work: Callable[[Lock], object], lock: Lock) -> None:

@@ -92,7 +92,12 @@ impl<'a> Drivers<'a> {
         let (mut addresses, mut sidecars) = (Vec::new(), Vec::new());
         for number in 0..CLIENTS.into_iter().max().unwrap_or_default() {
             let address = format!("unix:{}/{number}.sock", folder.display());
-            let arguments = ["--namespace=default", &format!("--api={address}")];
+            let directory = format!("--directory={}/files-{number}", folder.display());
+            let arguments = [
+                "--namespace=default",
+                &format!("--api={address}"),
+                &directory,
+            ];
             let log = folder.join(format!("sidecar-{number}.log"));
             let sidecar = programs::sidecar(&cluster.kubeconfig(0), &arguments, &log).await?;
             sidecar.ready().await?;

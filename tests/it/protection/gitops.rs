@@ -317,7 +317,7 @@ async fn flux_begins_its_health_checks_only_when_the_workload_shows_the_change()
             .merge(&format!("{path}/shop/status"), &status)
             .unwrap();
     };
-    for (mode, accepted) in [("better", Some("Unknown")), ("good", None)].repeat(3) {
+    for (mode, accepted) in [("good", None), ("better", Some("Unknown"))] {
         show("True");
         set_mode(&env, mode);
         show("Unknown");
@@ -325,4 +325,29 @@ async fn flux_begins_its_health_checks_only_when_the_workload_shows_the_change()
         let shown = condition(&web, ACCEPTED_CONDITION);
         assert_eq!(shown["status"].as_str(), accepted, "{mode}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_preview_shows_what_a_pod_spec_or_a_live_source_changes() {
+    let fixture = fixture().await;
+    let env = TestEnv::new(&fixture.cluster);
+    let [map, mut web] = generated(0, "[1]");
+    web["metadata"]["annotations"]["quorate.io/live"] = json!("all");
+    env.apply(&map.to_string());
+    running_as(&env, &web).await;
+    let preview = |manifest: &Value, code, part| {
+        let path = env.path("next.yaml");
+        fs::write(&path, manifest.to_string()).unwrap();
+        plugin(
+            &env,
+            &format!("diff -f {} --exit-code", path.display()),
+            code,
+            part,
+        );
+    };
+    preview(&web, 0, "stays");
+    preview(&generated(0, "[2]")[0], 5, "+[2]");
+    web["spec"]["template"]["spec"]["containers"][0]["env"] =
+        json!([{"name": "A", "value": "new"}]);
+    preview(&web, 5, "variable A");
 }

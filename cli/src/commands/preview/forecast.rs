@@ -172,6 +172,15 @@ async fn fill(
             }
         }
     }
+    if preview.effect == Effect::Unchanged && old.is_some() {
+        let files = Box::pin(worlds.container_differences(config)).await?;
+        if !files.is_empty() {
+            preview.files = files;
+            let message = "would keep its revision, but a live source or the pod spec changes what the containers get";
+            preview.conclude(Effect::Remapped, message);
+            return Ok(());
+        }
+    }
     if preview.effect == Effect::Unchanged && may_remove_keys {
         preview.conclude(Effect::Unknown, "the preview is incomplete");
         return Ok(());

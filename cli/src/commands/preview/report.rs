@@ -50,7 +50,7 @@ pub enum Effect {
     /// Published at once, whatever the strategy.
     Published,
     RolledOut,
-    /// The files stay, but an output gets other ones.
+    /// The revision stays, but an output or a container gets other files or variables.
     Remapped,
     Unchanged,
 }

@@ -13,6 +13,7 @@ use quorate_resolve::{
 use super::{applied::Applied, workload};
 use crate::{
     cluster::Cluster,
+    difference::FileDiff,
     exit::Result,
     manifest::objects::Manifests,
     resolver::resolve_change,
@@ -192,6 +193,13 @@ impl<'a> Worlds<'a> {
             Box::pin(self.read_file(&file)).await?;
         }
         Ok(self.side(&self.live, config))
+    }
+
+    /// What would change in the containers of a protected workload that exists.
+    pub async fn container_differences(&self, config: &DistributedConfig) -> Result<Vec<FileDiff>> {
+        let cluster = self.cluster.within(&reference_to(config).namespace);
+        let manifest = workload::in_manifests(config, self.manifests, &self.cluster.namespace);
+        workload::container_differences(&cluster, config, manifest, &self.given).await
     }
 
     /// A config with the sources that it would have.
