@@ -1,4 +1,4 @@
-# The README's first example: a config, and three pods that print its file once a second.
+# A config with two layers, and three pods that print its file once a second.
 # One pod tries a change for 15 s, then half of the pods do, and they must stay healthy.
 apiVersion: quorate.io/v1alpha1
 kind: DistributedConfig
@@ -17,7 +17,7 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: hello
-  annotations: {quorate.io/protect: releases}   # stops a bad new image at its first pod
+  annotations: {quorate.io/protect: releases}   # stops a bad new image at its canary
 spec:
   replicas: 3
   selector: {matchLabels: {app: hello}}

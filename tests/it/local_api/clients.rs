@@ -77,6 +77,14 @@ async fn the_contract_holds_without_a_cluster() {
     passes(command).await;
 }
 
+#[tokio::test]
+async fn the_python_wheel_has_the_licence_and_a_readme() {
+    let packages = tools::built("sdk/contract/build.sh", &[]).unwrap();
+    let mut command = contract(&["wheel"]);
+    command.env("PYTHONPATH", packages);
+    passes(command).await;
+}
+
 fn contract(modules: &[&str]) -> Command {
     let mut command = Command::new("python3");
     command

@@ -46,6 +46,10 @@ struct Drill {
     /// recipe.
     #[serde(default)]
     quick: bool,
+    /// Whether the README quotes it. It then keeps the default times, is delivered in every way,
+    /// and is observed equally long in each.
+    #[serde(default)]
+    headline: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -55,12 +59,22 @@ enum Mechanism {
     Reload,
     Health,
     Gate,
+    ErrorRate,
     Command,
 }
 
 impl Drill {
     fn title(&self, way: Way) -> String {
-        format!("{}: {} | {way:?}", self.recipe, self.name)
+        let mark = if self.headline { " (headline)" } else { "" };
+        format!("{}: {}{mark} | {way:?}", self.recipe, self.name)
+    }
+
+    fn is_delivered_by(&self, way: Way) -> bool {
+        match way {
+            Way::Quorate => true,
+            Way::Annotation => self.headline,
+            Way::ConfigMap | Way::Reloader => self.headline || self.stopped_by.is_some(),
+        }
     }
 
     /// Makes the change, and prints its row.
@@ -71,7 +85,7 @@ impl Drill {
             self.title(site.way),
             seen.cells(self.stopped_by.is_some())
         );
-        if site.way != Way::Quorate {
+        if matches!(site.way, Way::ConfigMap | Way::Reloader) {
             ensure!(!seen.exposed.is_empty(), "the change has reached no pod");
             return Ok(());
         }
@@ -82,6 +96,10 @@ impl Drill {
             );
             return site.until_it_shows(self.shows.as_ref().unwrap());
         };
+        if site.way == Way::Annotation {
+            ensure!(rollback.is_some(), "a bad change was published");
+            return Ok(());
+        }
         let (words, exposed) = match mechanism {
             Mechanism::Hold => ("kubectl quorate allow", 0),
             Mechanism::Command => ("gate gateCommand: pod", 1),
@@ -89,6 +107,7 @@ impl Drill {
             Mechanism::Reload => ("rejected by a reload hook", 1),
             Mechanism::Health => ("gate podsReady", 1),
             Mechanism::Gate => ("gate site", 1),
+            Mechanism::ErrorRate => ("gate errorRate", 1),
         };
         let reason = rollback.unwrap_or_else(|| "it was published".into());
         ensure!(
@@ -141,8 +160,10 @@ fn run_all(cluster: &Cluster, all: Vec<(Way, Vec<&Drill>)>, is_quick: bool) -> V
             }
         }
     };
-    println!("| Change | Delivery | Pods exposed | Failed requests | Recovery | Revert |");
-    println!("|---|---|---|---|---|---|");
+    println!(
+        "| Change | Delivery | Pods exposed | Failed requests | Recovery | Revert | Arrival |"
+    );
+    println!("|---|---|---|---|---|---|---|");
     thread::scope(|scope| {
         for _ in 0..AT_ONCE {
             scope.spawn(work);
@@ -155,13 +176,13 @@ fn all() -> Vec<Drill> {
     serde_yaml::from_str(include_str!("recipes/drills.yaml")).unwrap()
 }
 
-/// Each drill with each way that delivers it. Only bad changes are made without Quorate.
+/// Each drill with each way that delivers it.
 fn rows(drills: &[Drill]) -> impl Iterator<Item = (Way, &Drill)> {
-    let ways = [Way::Quorate, Way::ConfigMap, Way::Reloader];
+    let ways = [Way::Quorate, Way::Annotation, Way::ConfigMap, Way::Reloader];
     let rows = drills
         .iter()
         .flat_map(move |drill| ways.map(|way| (way, drill)));
-    rows.filter(|(way, drill)| *way == Way::Quorate || drill.stopped_by.is_some())
+    rows.filter(|(way, drill)| drill.is_delivered_by(*way))
 }
 
 pub fn titles() -> Vec<String> {

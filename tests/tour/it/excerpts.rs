@@ -7,7 +7,7 @@ use crate::site::page;
 #[test]
 fn shown_code_is_that_of_the_examples() {
     for (name, language, example) in [
-        ("README.md", "yaml\n", "hello.yaml"),
+        ("README.md", "yaml\n", "shortest.yaml"),
         ("docs/get-started.md", "python\n", "tutorial/app.py"),
     ] {
         let (text, source) = (page(name), page(&format!("docs/examples/{example}")));
@@ -47,4 +47,16 @@ fn the_readme_has_the_figures_of_the_benchmarks() {
         assert!(is_measured(row), "copy from docs/benchmarks.md: {row}");
     }
     assert!(!is_measured(&format!("{} 1.2345 ms", rows[0])));
+}
+
+#[test]
+fn the_readme_has_the_table_of_the_drills() {
+    let table = |name: &str| -> Vec<String> {
+        let text = page(name);
+        let lines = section(&text, "What a bad change costs").unwrap().lines();
+        (lines.filter(|line| line.starts_with("| ")).map(From::from)).collect()
+    };
+    let quoted = table("README.md");
+    assert!(quoted.len() > 1, "the README has no table");
+    assert_eq!(quoted, table("tests/pods/drills/README.md"));
 }

@@ -1,10 +1,6 @@
-//! The configs of the README and the tutorial, with a Node.js service that watches its file.
+//! The configs of hello.yaml and the tutorial, with a Node.js service that watches its file.
 
-use quorate_harness::{
-    pages::{Shell, section},
-    programs::path_of,
-    wait::wait_for,
-};
+use quorate_harness::{pages::Shell, programs::path_of, wait::wait_for};
 
 use crate::{first_hour::says, site};
 
@@ -100,14 +96,9 @@ async fn five_changes_arrive_and_a_crash_stops_at_its_canary() {
         shell
     };
 
-    let (shell, readme) = (open("node-readme"), site::page("README.md"));
-    let example = section(&readme, "Files without a restart").unwrap();
-    let config = example
-        .split("```")
-        .nth(1)
-        .unwrap()
-        .trim_start_matches("yaml");
-    let start = format!("kubectl create configmap hello\nkubectl apply -f - <<'END'{config}END");
+    let (shell, example) = (open("node-hello"), site::page("docs/examples/hello.yaml"));
+    let (config, _) = example.split_once("---\n").unwrap();
+    let start = format!("kubectl create configmap hello\nkubectl apply -f - <<'END'\n{config}END");
     says(&shell, &start, &[]);
     let hello = Service {
         name: "hello",

@@ -25,20 +25,27 @@ fn follow(cluster: &Cluster, shell: &Shell<'_>, part: &str, expected_outcomes: u
 
 /// The words of an output, without the times and the names of pods, which differ in each run.
 fn lasting_words(output: &str) -> Vec<&str> {
+    let is_pod = |word: &str| word.starts_with("greeter-") || word.starts_with("worker-");
     let is_time = |word: &str| word.starts_with(char::is_numeric) && word.ends_with(['s', 'm']);
-    let is_lasting = |word: &&str| !is_time(word) && !word.starts_with("hello-");
+    let is_lasting = |word: &&str| !is_time(word) && !is_pod(word);
     output.split_whitespace().filter(is_lasting).collect()
 }
 
-async fn the_readme_shows_the_real_status(shell: &Shell<'_>) {
-    let readme = site::page("README.md");
-    let (_, example) = readme.split_once("\n    $ ").unwrap();
-    let (command, rest) = example.split_once('\n').unwrap();
-    let block = (rest.lines()).take_while(|line| line.is_empty() || line.starts_with("    "));
+/// Follows an example that ends with `watch … || status …`, and compares the status that it shows.
+async fn follow_to_its_status(
+    cluster: &Cluster,
+    shell: &Shell<'_>,
+    example: &str,
+    namespace: &str,
+) {
+    follow(cluster, shell, example, 0);
+    let (_, rest) = example.rsplit_once(" || ").unwrap();
+    let (command, rest) = rest.split_once('\n').unwrap();
+    let block = rest.lines().filter(|line| line.starts_with("    "));
     // A busy node may not serve the log in time, and may cause further notes.
     let shown: Vec<_> = block.filter(|line| !line.contains("log|")).collect();
-    let shown = shown.join("\n").replace("default/", "examples/");
-    let shown = shown.replace("-n default", "-n examples");
+    assert!(!shown.is_empty(), "the example shows no status");
+    let shown = shown.join("\n").replace("default", namespace);
     let printed = wait_for("the README's status", || async {
         let printed = shell.run(command).map_err(|error| error.to_string())?;
         let mut words = lasting_words(&printed).into_iter();
@@ -56,7 +63,8 @@ async fn a_change_is_taken_back_and_a_release_is_halted() {
     };
     let (shell, readme) = (shell(&cluster, "protection"), site::page("README.md"));
     let example = section(&readme, "Applications that cannot reload").unwrap();
-    follow(&cluster, &shell, example, 2);
+    follow_to_its_status(&cluster, &shell, example, "protection").await;
+    follow(&cluster, &shell, section(&readme, "Bad images").unwrap(), 1);
     shell.run("kubectl delete deployments --all").unwrap();
 }
 
@@ -66,11 +74,11 @@ async fn a_bad_file_is_taken_back_and_a_shell_counts() {
         return;
     };
     let (shell, readme) = (shell(&cluster, "examples"), site::page("README.md"));
-    for heading in ["Files without a restart", "Locks and counters"] {
-        follow(&cluster, &shell, section(&readme, heading).unwrap(), 1);
-    }
-    the_readme_shows_the_real_status(&shell).await;
-    let readers = "kubectl logs -l app=hello -c app --prefix --tail=-1 | grep goodbye | sort -u";
+    let example = section(&readme, "Files without a restart").unwrap();
+    follow_to_its_status(&cluster, &shell, example, "examples").await;
+    let example = section(&readme, "Locks and counters").unwrap();
+    follow(&cluster, &shell, example, 1);
+    let readers = "kubectl logs -l app=greeter -c app --prefix --tail=-1 | grep goodbye | sort -u";
     let readers = shell.run(readers).unwrap();
     assert_eq!(readers.lines().count(), 1, "{readers}");
     shell.run("kubectl delete deployments --all").unwrap();

@@ -70,9 +70,28 @@
   stoppedBy: Health
 - name: flapping readiness
   recipe: nginx
-  before: {"periodSeconds: 2": "periodSeconds: 2\n          failureThreshold: 1"}
+  before:
+    "gates: [": "# ["
+    "periodSeconds: 2": "periodSeconds: 2\n          failureThreshold: 1"
   change: {"return 200;": 'if ($msec ~ "[0-3][.]") { return 503; } return 200;'}
   stoppedBy: Health
+  headline: true
+- name: all requests fail while the probes pass
+  recipe: haproxy
+  before:
+    "gates: [": "# ["
+    "quorate.io/config:": |-
+      prometheus.io/scrape: "true"
+              prometheus.io/port: "8405"
+              quorate.io/config:
+    "    backend shop": |2-
+          frontend admin
+            bind :8405
+            http-request use-service prometheus-exporter
+          backend shop
+  change: {return content-type: return status 500 content-type}
+  stoppedBy: ErrorRate
+  headline: true
 - name: crash late in the bake time
   recipe: nginx
   # The rate limit lets the first liveness probes pass. Only podsReady watches this pod.
@@ -110,12 +129,13 @@
   change:
     http-request return content-type text/plain string one: "retries 0\n      server a 127.0.0.1:81"
   stoppedBy: Gate
-- name: crash at once
+- name: crash at the start
   recipe: haproxy
   before: {"gates: [": "# ["}
   change: &crash {maxconn 1000: "maxconn 1000\n      uid 1"}
   stoppedBy: Health
   quick: true
+  headline: true
 - name: invalid value
   recipe: pgbouncer
   change: {pool_mode = session: pool_mode = sesion}
@@ -124,6 +144,12 @@
 - {name: good change, recipe: nginx, change: &two {'"one"': '"two"'}, shows: two, quick: true}
 - {name: good change, recipe: prometheus, change: {30s: 45s}, shows: 45s, quick: true}
 - {name: good change, recipe: haproxy, change: {string one: string two}, shows: two, quick: true}
+- name: good change with the defaults
+  recipe: haproxy
+  before: {"gates: [": "# ["}
+  change: {string one: string two}
+  shows: two
+  headline: true
 - {name: good change, recipe: pgbouncer, change: {md5: scram-sha-256}, shows: SCRAM}
 - {name: good change with a command, recipe: nginx, before: *command, change: *two, shows: two}
 - name: good change with metrics

@@ -29,6 +29,8 @@ pub struct Seen {
     last_exposed: Duration,
     /// The last time that a pod had the new files or a symptom.
     last_troubled: Duration,
+    /// The last time that a pod lacked the new files, or had a symptom.
+    last_incomplete: Duration,
     is_still_exposed: bool,
 }
 
@@ -50,7 +52,10 @@ impl Seen {
             let has_restarted = known_restarts.replace(all).is_some_and(|known| known < all);
             if has_failed || has_restarted || ready.len() < pods.len() {
                 seen.first_symptom.get_or_insert(now);
-                seen.last_troubled = now;
+                (seen.last_troubled, seen.last_incomplete) = (now, now);
+            }
+            if !pods.iter().all(|pod| site.has(pod, data)) {
+                seen.last_incomplete = now;
             }
             for pod in pods.iter().filter(|pod| site.has(pod, data)) {
                 seen.exposed.insert(name(pod).to_owned());
@@ -63,16 +68,18 @@ impl Seen {
 
     pub fn cells(&self, is_bad: bool) -> String {
         let seconds = |time: Duration| format!("{:.1} s", time.as_secs_f64());
-        let times = if !is_bad || self.exposed.is_empty() {
-            "- | -".to_owned()
+        let times = if !is_bad {
+            format!("- | - | {}", seconds(self.last_incomplete))
+        } else if self.exposed.is_empty() {
+            "- | - | -".to_owned()
         } else if self.is_still_exposed {
-            "never | never".to_owned()
+            "never | never | -".to_owned()
         } else {
             let revert = self
                 .first_symptom
                 .map(|first| seconds(self.last_exposed.saturating_sub(first)));
             format!(
-                "{} | {}",
+                "{} | {} | -",
                 seconds(self.last_troubled),
                 revert.as_deref().unwrap_or("-")
             )

@@ -12,7 +12,8 @@ use std::{
 use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use quorate_harness::{
-    Cluster, certificates::Authority, cluster::root, pages::Shell, test_env::condition,
+    Cluster, certificates::Authority, cluster::root, pages::Shell, programs::path_of,
+    test_env::condition,
 };
 use serde_json::{Value, json};
 
@@ -27,6 +28,8 @@ use crate::watchers::image_of;
 const DEADLINE: Duration = Duration::from_secs(240);
 /// How long a change is observed where nothing takes it back.
 const WINDOW: Duration = Duration::from_secs(40);
+/// How long a change of the README's table is observed at least, in every way of delivery.
+const HEADLINE_WINDOW: Duration = Duration::from_secs(120);
 
 pub struct Site<'a> {
     pub way: Way,
@@ -78,9 +81,11 @@ impl<'a> Site<'a> {
         authority.issue("own", "own", None)?;
         authority.issue("other", "other", None)?;
         authority.issue_expired("expired")?;
+        let shell = Shell::new(cluster, &namespace)?;
+        shell.install(&path_of("kubectl-quorate")?)?;
         Ok(Self {
             way,
-            shell: Shell::new(cluster, &namespace)?,
+            shell,
             name: String::new(),
             cluster,
             namespace,
@@ -134,6 +139,10 @@ impl<'a> Site<'a> {
         until("the pods", || {
             (self.pods()?.iter().filter(is_up).count() == replicas).then_some(())
         })?;
+        if self.way == Way::Annotation {
+            let failure = self.watch_deployment()?;
+            ensure!(failure.is_none(), "protection has not begun: {failure:?}");
+        }
         drill
             .prepare
             .iter()
@@ -193,10 +202,15 @@ impl<'a> Site<'a> {
         let ((running, end), data) = (mpsc::channel(), &config_map["data"]);
         thread::scope(|scope| {
             let observer = scope.spawn(move || Seen::observe(self, data, &end));
+            let start = Instant::now();
             let rollback = match revision {
                 Some(revision) => self.follow(drill, revision, data),
-                None => self.look_on().map(|()| None),
+                None if self.way == Way::Annotation => self.follow_deployment(data),
+                None => self.look_on(drill).map(|()| None),
             };
+            if drill.headline && drill.stopped_by.is_some() && !self.is_quick {
+                thread::sleep(HEADLINE_WINDOW.saturating_sub(start.elapsed()));
+            }
             drop(running);
             let mut seen = observer.join().unwrap();
             // Refused files may be gone before the observer looks.
@@ -217,7 +231,7 @@ impl<'a> Site<'a> {
     /// Gives a good change one short step, and leaves a bad one to the recipe. Returns the number
     /// of the next revision.
     fn shorten_rollout(&self, mut config: Value, drill: &Drill) -> Result<i64> {
-        if drill.stopped_by.is_none() {
+        if drill.stopped_by.is_none() && !drill.headline {
             let rollout = &mut config["spec"]["rollout"];
             let pods = drill
                 .step
@@ -265,17 +279,40 @@ impl<'a> Site<'a> {
             is_ours("revision").then_some(None)
         })?;
         if rollback.is_some() && drill.stopped_by.is_some() {
-            let is_well = |pod: &Value| {
-                is_ready(pod) && !self.has(pod, data) && ask(&self.name, pod).is_some()
-            };
-            until("the recovery", || {
-                self.pods()?.iter().all(is_well).then_some(())
-            })?;
+            self.until_it_recovers(data)?;
         }
         Ok(rollback)
     }
 
-    fn look_on(&self) -> Result<()> {
+    /// Waits for the verdict on a protected Deployment, and returns the reason of a failure.
+    fn watch_deployment(&self) -> Result<Option<String>> {
+        let script = format!(
+            "kubectl quorate watch deployment/{} >watched 2>&1 || {{ [ $? = 3 ] && cat watched; }}",
+            self.name
+        );
+        Ok(Some(self.shell.run(&script)?).filter(|reason| !reason.is_empty()))
+    }
+
+    fn follow_deployment(&self, data: &Value) -> Result<Option<String>> {
+        let rollback = self.watch_deployment()?;
+        if rollback.is_some() {
+            self.until_it_recovers(data)?;
+        }
+        Ok(rollback)
+    }
+
+    fn until_it_recovers(&self, data: &Value) -> Result<()> {
+        let is_well =
+            |pod: &Value| is_ready(pod) && !self.has(pod, data) && ask(&self.name, pod).is_some();
+        until("the recovery", || {
+            self.pods()?.iter().all(is_well).then_some(())
+        })
+    }
+
+    fn look_on(&self, drill: &Drill) -> Result<()> {
+        if let Some(text) = &drill.shows {
+            return self.until_it_shows(text);
+        }
         if self.way == Way::ConfigMap {
             // kubelet updates the volumes of a pod that changes, and otherwise once a minute.
             self.run("kubectl annotate pods --all changed=yes", "")?;
@@ -308,7 +345,7 @@ impl<'a> Site<'a> {
         );
         let folder = match self.way {
             Way::Quorate => node.volume(uid, "empty-dir", "quorate").join(&self.name),
-            Way::ConfigMap => node.volume(uid, "configmap", "files"),
+            Way::Annotation | Way::ConfigMap => node.volume(uid, "configmap", "files"),
             // Only the pods that Reloader has caused, which have its variable, read the new files.
             Way::Reloader => return pod["spec"]["containers"][0]["env"].is_array(),
         };

@@ -1,4 +1,4 @@
-//! Turns a recipe's Deployment into one that gets its files without Quorate.
+//! Turns a recipe's Deployment into one that gets its files without a sidecar.
 
 use std::path::Path;
 
@@ -8,7 +8,10 @@ use serde_json::{Value, json};
 /// How files reach an application.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
+    /// A config and a sidecar, as in the recipe.
     Quorate,
+    /// A mounted ConfigMap, and `quorate.io/protect` on the Deployment.
+    Annotation,
     /// A mounted ConfigMap, and a container that sends a signal when it changes.
     ConfigMap,
     /// A mounted ConfigMap, and Stakater's Reloader, which restarts the Deployment.
@@ -47,12 +50,18 @@ impl Way {
         let template = &mut deployment["spec"]["template"];
         let path = template["metadata"]["annotations"][format!("quorate.io/mount.{name}")].as_str();
         let path = path.map_or_else(|| format!("/etc/quorate/{name}"), str::to_owned);
-        template["metadata"] = json!({"labels": {"app": name}});
+        let annotations = template["metadata"]["annotations"].as_object_mut().unwrap();
+        annotations.retain(|key, _| !key.starts_with("quorate.io/"));
         let spec = &mut template["spec"];
         spec["volumes"] = json!([{"name": "files", "configMap": {"name": name}}]);
         spec["containers"][0]["volumeMounts"] = json!([{"name": "files", "mountPath": path}]);
-        if self == Self::Reloader {
-            deployment["metadata"]["annotations"] = json!({"reloader.stakater.com/auto": "true"});
+        let restarter = match self {
+            Self::Reloader => Some("reloader.stakater.com/auto"),
+            Self::Annotation => Some("quorate.io/protect"),
+            Self::Quorate | Self::ConfigMap => None,
+        };
+        if let Some(annotation) = restarter {
+            deployment["metadata"]["annotations"] = json!({annotation: "true"});
             return;
         }
         let signal = if name == "haproxy" { "USR2" } else { "HUP" };
