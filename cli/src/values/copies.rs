@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use quorate_crds::{
-    DistributedConfig,
+    DistributedConfig, ProtectedWorkload,
     head::{Head, hex},
 };
 use quorate_resolve::{SourceKind, SourceRef, Sources, Syntax, accidents, parse, workload};
@@ -146,7 +146,11 @@ pub fn running_pods_may_differ(traced: &Traced) -> Option<String> {
 
 fn of_containers(config: &DistributedConfig, contents: Contents) -> Vec<CopiedValue> {
     let namespace = reference_to(config).namespace;
-    let workload = config.spec.workload.as_ref().map(|of| of.reference());
+    let workload = config
+        .spec
+        .workload
+        .as_ref()
+        .map(ProtectedWorkload::reference);
     let workload = workload.map(|of| format!("{:?} {namespace}/{}", of.kind, of.name));
     let mut all = Vec::new();
     for item in contents.items {

@@ -84,6 +84,10 @@ pub struct UnknownPart {
 /// A value that one layer sets as a whole: a scalar, a list or an empty object.
 #[derive(Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
+#[allow(
+    clippy::struct_excessive_bools,
+    reason = "the fields of the JSON output"
+)]
 pub struct ExplainedKey {
     /// JSON pointer to the value.
     pub key: String,

@@ -48,10 +48,10 @@ where
         }
         let (all, mut forbidden) = (Api::all(cluster.client.clone()), BTreeSet::new());
         let names = if !cluster.named.is_empty() {
-            for name in cluster.named.iter() {
+            for name in &cluster.named {
                 require_namespace(cluster, name).await?;
             }
-            cluster.named.to_vec()
+            cluster.named.clone()
         } else if Self::may_list(&all).await? {
             return Ok(of_one(all));
         } else if let Some(names) = all_namespaces(cluster).await? {

@@ -15,7 +15,7 @@ use k8s_openapi::{
 };
 use kube::{Api, Resource, ResourceExt, api::ListParams};
 use quorate_client::ApiError;
-use quorate_crds::{DistributedConfig, WorkloadKind, head::Head, names};
+use quorate_crds::{DistributedConfig, ProtectedWorkload, WorkloadKind, head::Head, names};
 use quorate_resolve::{
     Keys, SourceKind, SourceRef, Sources, config_reference,
     files_from::{ALL_NAMES, Labelled, selections},
@@ -98,7 +98,11 @@ impl Reader {
 
     async fn read_template(&mut self, config: &DistributedConfig) -> Result<()> {
         let (reference, templates) = (reference_to(config), &mut self.snapshot.templates);
-        let workload = config.spec.workload.as_ref().map(|of| of.reference());
+        let workload = config
+            .spec
+            .workload
+            .as_ref()
+            .map(ProtectedWorkload::reference);
         let Some(workload) = workload.filter(|_| !templates.contains_key(&reference)) else {
             return Ok(());
         };
@@ -131,7 +135,7 @@ impl Reader {
         for (reference, config) in &self.snapshot.sources.configs {
             let workload = config.as_ref().and_then(|of| of.spec.workload.as_ref());
             if let Some(workload) = workload
-                .map(|of| of.reference())
+                .map(ProtectedWorkload::reference)
                 .filter(|of| of.kind == kind)
             {
                 configs.insert(

@@ -41,9 +41,9 @@ fn api_server(stored: impl Into<Vec<u8>>) -> Client {
             if request.uri().to_string().contains("watch=true") {
                 return pending().await;
             }
-            if request.uri().path().ends_with(".used")
-                || request.uri().path().ends_with("/counterkeybuckets")
-            {
+            let path = request.uri().path();
+            let is_about_the_name = path.contains(".used") || path.ends_with("/counterkeybuckets");
+            if is_about_the_name {
                 return Response::builder().status(403).body(Body::empty());
             }
             let mut stored = stored.lock().await;

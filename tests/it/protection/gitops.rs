@@ -40,7 +40,7 @@ fn generated(commit: usize, text: &str) -> [Value; 2] {
 }
 
 /// Prunes and applies as Argo CD does. The operator has run in between.
-async fn sync(env: &TestEnv<'_>, [map, web]: &[Value; 2]) {
+fn sync(env: &TestEnv<'_>, [map, web]: &[Value; 2]) {
     kubectl(env, "delete configmap -l from=git").unwrap();
     plugin(env, "watch deployment/web --timeout 2s", 4, "");
     env.apply(&format!("{map}\n---\n{web}"));
@@ -148,10 +148,10 @@ async fn hashed_names_hide_no_accident_and_their_prunes_leave_no_trace() {
     env.apply(&good[0].to_string());
     let first = running_as(&env, &good[1]).await;
 
-    sync(&env, &generated(1, &file("0,"))).await;
+    sync(&env, &generated(1, &file("0,")));
     report(&env, &new_pod(&env, "web", &[&first]).await, false);
     plugin(&env, "watch deployment/web", 3, "crashed");
-    sync(&env, &good).await;
+    sync(&env, &good);
     plugin(&env, "watch deployment/web", 0, "");
 
     let broken = generated(2, &file("1"));
@@ -160,7 +160,7 @@ async fn hashed_names_hide_no_accident_and_their_prunes_leave_no_trace() {
     let preview = plugin(&env, &format!("diff -f {}", path.display()), 3, "malformed");
     let is_marked = |line: &&str| line.starts_with("-\"") || line.starts_with("+\"");
     assert_eq!(preview.lines().filter(is_marked).count(), 2, "{preview}");
-    sync(&env, &broken).await;
+    sync(&env, &broken);
     plugin(&env, "watch deployment/web", 3, "malformed");
     let status = plugin(&env, "status deployment/web", 0, "malformed");
     assert!(

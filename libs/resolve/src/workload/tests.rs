@@ -407,7 +407,7 @@ fn a_sealed_secret_is_copied_but_not_for_pods_that_read_it_directly() {
     ];
     let present = content(&json!({}), &all);
     assert_eq!(
-        Vec::from_iter(present.bundle.files.keys()),
+        present.bundle.files.keys().collect::<Vec<_>>(),
         ["secret/sealed/a"]
     );
     let mut config = config(&json!({}));

@@ -80,19 +80,18 @@ pub(super) async fn measure(cluster: &Cluster, rivals: &Rivals) -> Result<Vec<Va
         {
             for clients in CLIENTS {
                 eprintln!("  {primitive}: {system}, {clients} at once");
-                let records = match &rival {
-                    Some(rival) => rival.run(primitive, clients, duration()).await?,
-                    None => {
-                        let name = format!("{primitive}-{clients}");
-                        let load = Load {
-                            primitive,
-                            name: &name,
-                            clients,
-                            payload: "message",
-                        };
-                        load.create(cluster).await?;
-                        library(cluster, load).await?
-                    }
+                let records = if let Some(rival) = &rival {
+                    rival.run(primitive, clients, duration()).await?
+                } else {
+                    let name = format!("{primitive}-{clients}");
+                    let load = Load {
+                        primitive,
+                        name: &name,
+                        clients,
+                        payload: "message",
+                    };
+                    load.create(cluster).await?;
+                    library(cluster, load).await?
                 };
                 let mut row = evaluate(primitive, system, clients, records)?;
                 row["guarantees"] = json!(guarantees);
