@@ -49,4 +49,9 @@ breaks:
   - "series quorate_operator_locks_passed_on_total: is gone"
   - "series quorate_operator_nudges_total: is gone"
   - "series quorate_sidecar_publications_total: is gone"
+- step: into the manifest of each queue that must give up
+  findings: ["crd DistributedQueue/v1alpha1 spec maxAttempts: lost default"]
+- step: Replace `new QuorateLockProvider(client)`
+  findings:
+  - "java io.quorate.client.QuorateLockProvider new(io.quorate.client.QuorateClient): is gone"
 harmless: []

@@ -52,7 +52,9 @@ def omissions(entry: Break, found: set[str], steps: list[str]) -> Iterator[str]:
             yield f"breaks.yaml lists a break that the check does not find: {pattern}"
         lost = own - NOW_DEFAULT
         yield from (f"stored data needs this: {one}" for one in lost if STORED.fullmatch(one))
-        for name in {one.removesuffix(GONE).split()[-1] for one in own if one.endswith(GONE)}:
+        gone = {one.removesuffix(GONE).split()[-1] for one in own if one.endswith(GONE)}
+        # A Java method is named without the types of its parameters.
+        for name in {one.partition("(")[0] for one in gone}:
             is_named = re.search(rf"(?<![a-zA-Z]){re.escape(name)}(?![a-zA-Z])", shown)
             # An item of a list has only a number.
             if not is_named and not name.isdigit():

@@ -58,7 +58,10 @@ class Queue:
         return await in_pool(lambda stop: self._queue(stop).submit(payload, name=name, delay=delay))
 
     async def work(
-        self, handle: Callable[[_queue.Message], object], *, timeout: float | None = None
+        self,
+        handle: Callable[[_queue.Message], Awaitable[object]] | Callable[[_queue.Message], object],
+        *,
+        timeout: float | None = None,
     ) -> None:
         """Handles messages like `quorate.Queue.work`, until the task is cancelled.
 
@@ -112,7 +115,7 @@ class Client:
     async def lead(
         self,
         name: str,
-        work: Callable[[Lock], object],
+        work: Callable[[Lock], Awaitable[object]] | Callable[[Lock], object],
         *,
         ttl: float = DEFAULT_TTL,
         cluster_quorum: str | None = None,
