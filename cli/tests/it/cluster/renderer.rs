@@ -36,19 +36,16 @@ async fn values_in_another_form_are_the_same_values() {
     assert_eq!([preview(8443).await, preview(1).await], [0, 5]);
 
     // The controls: the operator holds the layers back, or has not seen them.
-    let assert_from_files = async || {
+    let assert_from_files = async |row: &str| {
         let shown = env.run("explain web").await;
-        assert!(
-            shown.out.contains("8443         region (changed since)"),
-            "{shown:?}"
-        );
+        assert_contains(&shown.out, &[row]);
         assert_contains(&shown.err, &["the current layers differ"]);
     };
     env.set_phase("Suspended", true).await;
-    assert_from_files().await;
+    assert_from_files("8443         region   base").await;
     env.set_phase("Published", true).await;
     env.kubectl(
         r#"patch configmap web-eu -p {"data":{"values.yaml":"{\"server\":{\"port\":9999}}"}}"#,
     );
-    assert_from_files().await;
+    assert_from_files("8443         region (changed since)").await;
 }
