@@ -42,7 +42,7 @@ impl PodEnding<'_> {
             Means::Deletion => ("PodDeleted", "deleted"),
         };
         let because = match self.ending {
-            Ending::StaysBroken => "it had the change that was rolled back, and stays unhealthy",
+            Ending::StaysBroken => "it had the change that was rolled back, and needs a restart",
             Ending::FailedRelease => "its release has failed, and it would get traffic",
             Ending::Outdated => {
                 "it is down on an outdated template or content, and nothing else replaces it"
