@@ -1,5 +1,6 @@
 //! Finds a text in the keys and values of configs.
 
+use quorate_resolve::{Syntax, parse};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -49,6 +50,7 @@ pub async fn run(cluster: &Cluster, query: &Query<'_>, progress: Progress<'_>) -
 
 pub fn search(entries: Vec<Entry>, text: &str) -> Found {
     let text = text.to_lowercase();
+    let number = Number::of(&text);
     let mut found = Found {
         configs: entries.len(),
         complete: entries.iter().all(|entry| entry.limits.is_empty()),
@@ -92,7 +94,7 @@ pub fn search(entries: Vec<Entry>, text: &str) -> Found {
             .into_iter()
             .chain(entry.unpublished)
             .chain(templates);
-        let matches = rows.filter_map(|row| matching(row, &text));
+        let matches = rows.filter_map(|row| matching(row, &text, number.as_ref()));
         found.matches.extend(matches.map(|row| Match {
             namespace: entry.namespace.clone(),
             name: entry.name.clone(),
@@ -107,9 +109,32 @@ pub fn search(entries: Vec<Entry>, text: &str) -> Found {
     found
 }
 
+/// A question for a number. Rows lack the spelling of their files, so `1.10` must find 1.1.
+struct Number<'a> {
+    /// The text before `=`, which may be empty.
+    key: &'a str,
+    value: Value,
+}
+
+impl<'a> Number<'a> {
+    fn of(text: &'a str) -> Option<Self> {
+        let (key, written) = text.rsplit_once('=').unwrap_or(("", text));
+        let value = parse(written.as_bytes(), Syntax::Yaml).ok()?.to_json();
+        value.is_number().then_some(Self { key, value })
+    }
+
+    fn is_in(&self, value: &Value) -> bool {
+        match value {
+            Value::Array(items) => items.iter().any(|item| self.is_in(item)),
+            Value::Object(members) => members.values().any(|member| self.is_in(member)),
+            scalar => *scalar == self.value,
+        }
+    }
+}
+
 /// Returns the row if `/pool/size=5` or `pool.size=5` contains the text. Of a value with several
 /// lines, the lines that contain it are kept.
-fn matching(mut row: Row, text: &str) -> Option<Row> {
+fn matching(mut row: Row, text: &str, number: Option<&Number<'_>>) -> Option<Row> {
     let value = match &row.value {
         Value::String(value) => value.clone(),
         value => value.to_string(),
@@ -119,7 +144,11 @@ fn matching(mut row: Row, text: &str) -> Option<Row> {
         .join(".");
     let has_it = |line: &&str| line.to_lowercase().contains(text);
     let forms = [&row.key, &dotted].map(|key| format!("{key}={value}"));
-    if !forms.iter().any(|form| has_it(&form.as_str())) {
+    let has_number = number.is_some_and(|number| {
+        let is_asked = |key: &String| key.to_lowercase().ends_with(number.key);
+        number.is_in(&row.value) && (is_asked(&row.key) || is_asked(&dotted))
+    });
+    if !has_number && !forms.iter().any(|form| has_it(&form.as_str())) {
         return None;
     }
     let lines: Vec<_> = value.lines().filter(has_it).map(str::trim).collect();

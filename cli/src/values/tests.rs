@@ -262,6 +262,21 @@ fn a_search_finds_keys_and_values_but_nothing_of_a_secret() {
 }
 
 #[test]
+fn a_search_finds_a_number_as_its_file_spells_it() {
+    for (written, text, hits) in [
+        ("1.10", "1.10", 1),
+        ("1.10", "server.port=1.10", 1),
+        ("0x1F", "port=0x1F", 1),
+        ("[2, 0.50]", "0.50", 1),
+        ("1.10", "user=1.10", 0),
+        ("1.15", "1.10", 0),
+    ] {
+        let found = search(vec![entry(written, None)], text);
+        assert_eq!(found.matches.len(), hits, "{text} in {written}");
+    }
+}
+
+#[test]
 fn an_incomplete_comparison_is_never_the_same() {
     let compared = |head| compare(&[entry("9", head)], &[entry("9", head)], true);
     let head = head();
