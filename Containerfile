@@ -2,7 +2,7 @@
 #   docker build -f Containerfile --target operator -t docker.io/quorate/quorate-operator:0.6.0 .
 #   docker build -f Containerfile --target sidecar -t docker.io/quorate/quorate-sidecar:0.6.0 .
 # The last two stages repeat operator/Containerfile and sidecar/Containerfile, which a test checks.
-ARG BUILDER=docker.io/library/rust:1.95.0-bookworm
+ARG BUILDER=docker.io/library/rust:1.100.1-bookworm
 FROM ${BUILDER} AS build
 # release builds much longer, and makes smaller and faster programs.
 ARG PROFILE=clone

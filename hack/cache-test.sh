@@ -161,7 +161,7 @@ clone stale stale
 cp "$temporary/first/Cargo.lock" "$temporary/stale"
 echo '# another key' >>"$temporary/stale/Cargo.toml"
 mkdir "$QUORATE_CACHE/.rust-abcdef.unfinished"
-rm "$snapshot"/debug/deps/liblibc-*.rlib
+rm "$snapshot"/debug/build/libc/*/out/liblibc-*.rlib
 "$temporary/stale/hack/cache.sh" restore-rust 2>/dev/null
 holds "cargo repairs an outdated and damaged snapshot" equal "$(compiled stale)" "libc toy "
 holds "the repaired build is correct" equal "$(build stale)" stale

@@ -150,54 +150,40 @@ restore_rust() {
   fi
 }
 
-# Lists the files of registry packages, by the names in Cargo.lock. The workspace's own packages are
-# left out: cargo compares file times, so in a clone whose files are older than the snapshot, it
+# Lists the folders of registry packages, by the names in Cargo.lock. The workspace's own packages
+# are left out: cargo compares file times, so in a clone whose files are older than the snapshot, it
 # would use outdated builds.
-third_party() { # FOLDER
-  (
-    cd "$1"
-    awk -F '"' '/^name = / { name = $2 } /^source = / { print "package", name }' "$root/Cargo.lock"
-    find .fingerprint build deps -mindepth 1 -maxdepth 1
-  ) | awk '
-    $1 == "package" { package[$2]; next }
-    # FOLDER/PACKAGE-HASH, and deps/[lib]CRATE-HASH[.EXTENSION] with the same hash.
-    { path = $0; sub(/^[^\/]*\//, ""); at = match($0, /-[0-9a-f]+(\.[^-]*)?$/) }
-    !at { next }
-    { name = substr($0, 1, at - 1); hash = substr($0, at + 1, 16) }
-    path ~ /^deps\// { of[path] = hash; next }
-    name in package { known[hash]; print path }
-    END { for (path in of) if (of[path] in known) print path }'
+third_party() { # FOLDER of a profile
+  awk -F '"' '/^name = / { name = $2 } /^source = / { print name }' "$root/Cargo.lock" | sort -u |
+    while read -r name; do [ ! -d "$1/build/$name" ] || echo "$1/build/$name"; done
+}
+
+# A package has one folder for each way in which it was built.
+builds() { # FOLDER of a profile
+  third_party "$1" | while read -r package; do printf '%s\n' "$package"/*; done | wc -l
 }
 
 # A clone that only ran tests lacks the files for clippy, so a clone with more libraries replaces
 # the snapshot.
 is_complete() { # SNAPSHOT
-  local here there
-  [ -e "$1/.used" ] || return 1
-  here=$(third_party "$root/target/$profile" | grep -c '^.fingerprint/' || true)
-  there=$(find "$1/$profile/.fingerprint" -mindepth 1 -maxdepth 1 | wc -l)
-  [ "$here" -le "$there" ]
+  [ -e "$1/.used" ] && [ "$(builds "$root/target/$profile")" -le "$(builds "$1/$profile")" ]
 }
 
 save_rust() {
   local target=$root/target/$profile snapshot new folder
-  [ -d "$target/.fingerprint" ] || return 0
+  [ -d "$target/build" ] || return 0
   snapshot=$cache/$snapshots-$(rust_key)
   ! is_complete "$snapshot" || return 0
   lock "$snapshots" -x
   ! is_complete "$snapshot" || return 0
   sweep "$snapshots"
   new=$(unfinished "$snapshots")
-  mkdir -p "$new/$profile"/{.fingerprint,build,deps}
+  mkdir -p "$new/$profile/build"
   # Cargo's own lock prevents builds while files are copied.
-  exec 8>>"$target/.cargo-lock"
+  exec 8>>"$target/.cargo-build-lock"
   flock -s 8
-  for folder in .fingerprint build deps; do
-    third_party "$target" | { grep "^$folder/" || true; } | (
-      cd "$target"
-      xargs -r -d '\n' cp -a --reflink=auto -t "$new/$profile/$folder" --
-    ) || { echo "The libraries of Rust cannot be saved" >&2; sweep "$snapshots"; return 0; }
-  done
+  third_party "$target" | xargs -r -d '\n' cp -a --reflink=auto -t "$new/$profile/build" -- ||
+    { echo "The libraries of Rust cannot be saved" >&2; sweep "$snapshots"; return 0; }
   exec 8>&-
   touch "$new/.used"
   discard "$snapshots" "$snapshot"

@@ -14,7 +14,8 @@ case ${1:-} in
     for name in "${!CARGO_MANIFEST@}" "${!CARGO_PKG@}" RUSTC_BOOTSTRAP; do unset "$name"; done
     mkdir -p "$2/source/hack"
     git -C "$here/.." archive "$commit" | tar -x -C "$2/source"
-    git -C "$here/.." archive "$manifest" Cargo.toml Cargo.lock | tar -x -C "$2/source"
+    git -C "$here/.." archive "$manifest" Cargo.toml | tar -x -C "$2/source"
+    cp "$here"/../{Cargo.lock,rust-toolchain.toml} "$2/source"
     cp "$here/cache.sh" "$2/source/hack"
     cd "$2/source"
     sed -i -e 's/^members = .*/members = ["cli", "operator", "sidecar"]/' -e '/^quorate-.*opt-level/d' \

@@ -17,10 +17,13 @@ case ${1:-} in
     for name in "${!CARGO_MANIFEST@}" "${!CARGO_PKG@}" RUSTC_BOOTSTRAP; do unset "$name"; done
     mkdir "$2/source"
     git -C "$here/.." archive "$commit" | tar -x -C "$2/source"
+    # With this checkout's compiler and versions, most libraries come from the cache.
+    cp "$here"/../{Cargo.lock,rust-toolchain.toml} "$2/source"
+    cp "$here/cache.sh" "$2/source/hack"
     cd "$2/source"
     QUORATE_CACHE=$(dirname "$2") hack/cache.sh restore-rust
     # With the whole workspace, the libraries have the features of the cached ones.
-    CARGO_INCREMENTAL=0 cargo build --locked --target-dir target --workspace "${programs[@]/#/--bin=}"
+    CARGO_INCREMENTAL=0 cargo build --target-dir target --workspace "${programs[@]/#/--bin=}"
     mv "${programs[@]/#/target/debug/}" "$2"
     rm -rf "$2/source"
     exit

@@ -37,7 +37,7 @@ impl DeliveryView {
     /// A table for each part that the config has.
     #[must_use]
     pub fn text(&self, style: Style, now: Timestamp) -> String {
-        let number = |number: Option<i64>| number.map(|n| n.to_string()).unwrap_or_default();
+        let number = |number: Option<i64>| number.map_or_default(|n| n.to_string());
         let outputs = self.outputs.iter().map(|output| {
             [
                 format!("{:?}/{}", output.kind, output.name),

@@ -239,8 +239,7 @@ pub(crate) fn files_text(style: Style, files: &[FileDiff]) -> String {
         text += &file
             .diff
             .as_deref()
-            .map(|diff| colorize(style, diff))
-            .unwrap_or_default();
+            .map_or_default(|diff| colorize(style, diff));
     }
     text
 }

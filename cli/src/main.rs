@@ -17,10 +17,7 @@ fn main() -> ExitCode {
     quorate_resolver::serve_if_worker();
     // A panic message may hold a value of a Secret, so only the location is printed.
     std::panic::set_hook(Box::new(|panic| {
-        let location = panic
-            .location()
-            .map(ToString::to_string)
-            .unwrap_or_default();
+        let location = panic.location().map_or_default(ToString::to_string);
         note(&format!(
             "error: internal error at {location}; please report this bug"
         ));

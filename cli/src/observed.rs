@@ -127,7 +127,7 @@ async fn version(cluster: &Cluster, source: &str, is_quiet: bool) -> Result<Opti
     let api: Api<DynamicObject> =
         Api::namespaced_with(cluster.client.clone(), namespace, &resource);
     let metadata = match call(&format!("get {source}"), api.get_metadata_opt(name)).await {
-        Ok(object) => object.map(|object| object.metadata).unwrap_or_default(),
+        Ok(object) => object.map_or_default(|object| object.metadata),
         Err(error) if error.code() == Some(403) => {
             if !is_quiet {
                 note(&format!("the status may be older than a source: {error}"));

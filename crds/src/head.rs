@@ -288,11 +288,9 @@ impl Head {
                 baking_since: None,
                 blamed: None,
                 highest: revision.max(previous.map_or(0, |p| p.rollout_state.highest)),
-                ..previous
-                    .map(|p| p.rollout_state.clone())
-                    .unwrap_or_default()
+                ..previous.map_or_default(|p| p.rollout_state.clone())
             },
-            freshness: previous.map(|p| p.freshness.clone()).unwrap_or_default(),
+            freshness: previous.map_or_default(|p| p.freshness.clone()),
             report_window: 0,
             cause: Cause::default(),
             template: Box::default(),
@@ -566,8 +564,7 @@ impl Head {
                 files,
                 provenance: data
                     .get(names::PROVENANCE_KEY)
-                    .map(|p| p.0.clone())
-                    .unwrap_or_default(),
+                    .map_or_default(|p| p.0.clone()),
                 salt: manifest.salt,
             },
             hash,

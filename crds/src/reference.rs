@@ -45,11 +45,7 @@ pub fn api_reference() -> String {
             };
             text += &format!(
                 "{}\n",
-                schema
-                    .description
-                    .as_deref()
-                    .map(one_line)
-                    .unwrap_or_default()
+                schema.description.as_deref().map_or_default(one_line)
             );
             for part in ["spec", "status"] {
                 let Some(schema) = schema
@@ -83,11 +79,7 @@ fn rows(kind: &str, path: &str, schema: &JSONSchemaProps, listed: &mut Listed) -
         } else {
             ""
         };
-        let meaning = field
-            .description
-            .as_deref()
-            .map(one_line)
-            .unwrap_or_default();
+        let meaning = field.description.as_deref().map_or_default(one_line);
         let own = if suffix.is_empty() {
             None
         } else {

@@ -241,11 +241,7 @@ impl<'a> CrashTest<'a> {
                 .skip_while(|word| *word != "revision")
                 .take(2)
                 .collect();
-            let step = note
-                .split("step ")
-                .nth(1)
-                .map(|rest| &rest[..1])
-                .unwrap_or_default();
+            let step = note.split("step ").nth(1).map_or_default(|rest| &rest[..1]);
             *events
                 .entry(format!("{reason} {} {step}", revision.join(" ")))
                 .or_default() += 1;

@@ -43,8 +43,7 @@ async fn leads(operator: &Program) -> bool {
     let metrics = operator
         .get("/metrics")
         .await
-        .map(|(_, body)| body)
-        .unwrap_or_default();
+        .map_or_default(|(_, body)| body);
     metrics
         .lines()
         .any(|line| line == "quorate_operator_leader 1")

@@ -161,7 +161,7 @@ impl Pod {
         body: Option<&Value>,
     ) -> TcpStream {
         let mut stream = TcpStream::connect(&self.address).await.unwrap();
-        let body = body.map(Value::to_string).unwrap_or_default();
+        let body = body.map_or_default(Value::to_string);
         let length = format!(
             "content-type: application/json\r\ncontent-length: {}\r\n",
             body.len()

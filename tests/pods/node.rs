@@ -888,8 +888,7 @@ fn holder(cluster: &Cluster) -> String {
     let identity = cluster.kubectl(&identity).unwrap_or_default();
     identity
         .rsplit_once('_')
-        .map(|(pod, _)| pod.to_owned())
-        .unwrap_or_default()
+        .map_or_default(|(pod, _)| pod.to_owned())
 }
 
 /// Returns the names of the ready operators. Helm does not wait for the end of those that it has

@@ -71,8 +71,7 @@ pub fn subjects(
             } else {
                 status
                     .revision
-                    .map(|number| number.to_string())
-                    .unwrap_or_default()
+                    .map_or_default(|number| number.to_string())
                     .into()
             },
             status.hash.as_deref().unwrap_or_default().into(),
@@ -128,8 +127,9 @@ pub fn changes_of(
             what.as_deref().unwrap_or("-").into(),
             Cell::toned(outcomes.join(", then "), tone),
             revision
-                .map(|number| format!("{}{number}", if is_return(change) { "stays " } else { "" }))
-                .unwrap_or_default()
+                .map_or_default(|number| {
+                    format!("{}{number}", if is_return(change) { "stays " } else { "" })
+                })
                 .into(),
         ]);
         cells

@@ -106,12 +106,8 @@ impl StatusView {
             observed: config.status.is_some()
                 && status.reported_generation() >= config.metadata.generation,
             ready: ready.map_or("Unknown".into(), |condition| condition.status.clone()),
-            reason: ready
-                .map(|condition| condition.reason.clone())
-                .unwrap_or_default(),
-            message: ready
-                .map(|condition| condition.message.clone())
-                .unwrap_or_default(),
+            reason: ready.map_or_default(|condition| condition.reason.clone()),
+            message: ready.map_or_default(|condition| condition.message.clone()),
             unmet: status
                 .conditions
                 .iter()

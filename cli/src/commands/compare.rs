@@ -121,11 +121,7 @@ pub(crate) fn text(style: Style, comparison: &Comparison) -> String {
 /// A line for each side. Long values are cut around their first difference.
 fn key_rows(style: Style, difference: &Difference, configs: [&str; 2]) -> [Vec<Cell>; 2] {
     let sides = [&difference.from, &difference.to].map(Option::as_ref);
-    let whole = sides.map(|row| {
-        row.map(|row| &row.value)
-            .map(Value::to_string)
-            .unwrap_or_default()
-    });
+    let whole = sides.map(|row| row.map(|row| &row.value).map_or_default(Value::to_string));
     let [old, new] = if style.wide {
         whole
     } else {
@@ -140,7 +136,7 @@ fn key_rows(style: Style, difference: &Difference, configs: [&str; 2]) -> [Vec<C
         let value = row.map_or(Cell::toned(absent, Tone::Faint), |row| {
             value_cell(row, text)
         });
-        let origin = row.map(|row| row.origin.as_str()).unwrap_or_default();
+        let origin = row.map_or_default(|row| row.origin.as_str());
         vec![key.into(), config.into(), value, origin.into()]
     };
     [

@@ -44,7 +44,7 @@ pub async fn answer(arguments: &[String], target: &Target) -> Result {
             .values
             .extend(object_names(kind, target, arguments).await);
     }
-    let last = arguments.last().map(String::as_str).unwrap_or_default();
+    let last = arguments.last().map_or_default(String::as_str);
     candidates.values.retain(|value| value.starts_with(last));
     // Directives of Cobra. 0: complete file names too; 4: do not.
     let directive = if candidates.files { 0 } else { 4 };
@@ -132,9 +132,7 @@ fn candidates(command: &mut Command, arguments: &[String]) -> Candidates {
             .filter(|argument| argument.is_last_set())
     };
     let argument = current.get_positionals().nth(positionals).or_else(trailing);
-    let values = argument
-        .map(clap::Arg::get_possible_values)
-        .unwrap_or_default();
+    let values = argument.map_or_default(clap::Arg::get_possible_values);
     Candidates {
         values: values
             .iter()

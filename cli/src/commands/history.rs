@@ -129,8 +129,7 @@ pub(super) fn summarize(config: &DistributedConfig, head: &HeadAnnotations) -> H
     let changes = status
         .account
         .as_deref()
-        .map(Account::changes)
-        .unwrap_or_default()
+        .map_or_default(Account::changes)
         .to_vec();
     History {
         namespace: config.namespace().unwrap_or_default(),
@@ -178,8 +177,7 @@ fn revisions_text(style: Style, history: &History, now: Timestamp) -> String {
                 .into(),
                 entry
                     .restored
-                    .map(|restored| restored.to_string())
-                    .unwrap_or_default()
+                    .map_or_default(|restored| restored.to_string())
                     .into(),
                 entry.changed_by.as_deref().unwrap_or_default().into(),
                 Cell::toned(entry.marks.join(","), tone),

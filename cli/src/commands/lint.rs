@@ -186,8 +186,7 @@ pub(super) fn line(finding: &Finding, texts: &[ManifestText]) -> Diagnostic {
     Diagnostic {
         file: texts
             .get(finding.file)
-            .map(|text| text.name.clone())
-            .unwrap_or_default(),
+            .map_or_default(|text| text.name.clone()),
         line: finding.position.line,
         column: finding.position.column,
         object: finding.object.clone(),
@@ -231,8 +230,7 @@ impl Linter<'_> {
             .spec
             .rollout
             .as_ref()
-            .map(|rollout| Rollout::problems(rollout, has_selector))
-            .unwrap_or_default()
+            .map_or_default(|rollout| Rollout::problems(rollout, has_selector))
         {
             let violation = Violation {
                 path: problem.path,
@@ -421,8 +419,7 @@ fn marked_text(style: Style, mark: &str, diagnostics: &[Diagnostic]) -> String {
         let object = diagnostic
             .object
             .as_ref()
-            .map(|object| format!("{}: ", printable(object)))
-            .unwrap_or_default();
+            .map_or_default(|object| format!("{}: ", printable(object)));
         format!(
             "{} {mark}{object}{}\n",
             style.paint(Tone::Strong, &position),

@@ -387,8 +387,7 @@ pub(super) fn target_revision(config: &DistributedConfig, requested: Option<i64>
     let history = config
         .status
         .as_ref()
-        .map(|status| status.history.as_slice())
-        .unwrap_or_default();
+        .map_or_default(|status| status.history.as_slice());
     match requested {
         Some(revision) => in_history(config, history, revision).map(|()| revision),
         None => before_last_change(config, history).ok_or_else(|| {
@@ -457,8 +456,7 @@ fn plan(config: &DistributedConfig, revision: i64) -> Result<PatchPlan> {
     let history = config
         .status
         .as_ref()
-        .map(|status| status.history.as_slice())
-        .unwrap_or_default();
+        .map_or_default(|status| status.history.as_slice());
     in_history(config, history, revision)?;
     Ok(PatchPlan::Merge(
         json!({"spec": {"pin": {"revision": revision}}}),

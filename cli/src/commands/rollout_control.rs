@@ -299,9 +299,7 @@ pub(super) fn retry_intent(revision: i64) -> Intent {
         revision: Some(revision),
         plan: Box::new(move |config| plan_retry(config, revision)),
         effect: Box::new(move |config| {
-            let waits = suspension_wait(config)
-                .map(|end| format!("; this waits {end}"))
-                .unwrap_or_default();
+            let waits = suspension_wait(config).map_or_default(|end| format!("; this waits {end}"));
             format!("the content of revision {revision} is rolled out again{waits}")
         }),
     }

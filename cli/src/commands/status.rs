@@ -261,7 +261,7 @@ fn list_text(style: Style, statuses: &[StatusView], namespaces: bool) -> String 
     if statuses.is_empty() {
         return String::new();
     }
-    let number = |n: Option<i64>| n.map(|n| n.to_string()).unwrap_or_default();
+    let number = |n: Option<i64>| n.map_or_default(|n| n.to_string());
     let rows: Vec<Vec<Cell>> = statuses
         .iter()
         .map(|status| {
@@ -287,8 +287,7 @@ fn list_text(style: Style, statuses: &[StatusView], namespaces: bool) -> String 
                 status
                     .pods
                     .as_ref()
-                    .map(|pods| pods.summary.clone())
-                    .unwrap_or_default()
+                    .map_or_default(|pods| pods.summary.clone())
                     .into(),
                 match &status.subject {
                     Some(subject) => Cell::toned(subject.account.state.to_string(), subject.tone()),
@@ -388,7 +387,7 @@ pub fn detail_text(style: Style, detail: &StatusDetail, now: Timestamp) -> Strin
 }
 
 fn pods_text(style: Style, pods: &[PodStatus], now: Timestamp) -> String {
-    let number = |n: Option<i64>| n.map(|n| n.to_string()).unwrap_or_default();
+    let number = |n: Option<i64>| n.map_or_default(|n| n.to_string());
     let rows: Vec<Vec<Cell>> = pods
         .iter()
         .take(if style.wide {

@@ -167,10 +167,7 @@ impl Checker {
                 path.push(index.to_string());
                 let length = path.len();
                 path.extend(keys.first().map(|key| (*key).to_owned()));
-                let what = keys
-                    .first()
-                    .map(|key| format!("{key} "))
-                    .unwrap_or_default();
+                let what = keys.first().map_or_default(|key| format!("{key} "));
                 self.add(path, format!("duplicate {what}{}", identity.join(", ")));
                 path.truncate(length - 1);
             }

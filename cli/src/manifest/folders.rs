@@ -52,8 +52,7 @@ fn parts_of_kustomization(file: &ManifestText) -> Vec<PathBuf> {
     let document = yaml::parse(&file.text)
         .0
         .first()
-        .map(Node::value)
-        .unwrap_or_default();
+        .map_or_default(Node::value);
     let fields = [
         "patches",
         "patchesStrategicMerge",

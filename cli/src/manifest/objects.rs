@@ -100,7 +100,7 @@ impl Manifests {
     fn add_document(&mut self, file: usize, node: Node, namespace: &str) {
         // The output of `kubectl get -o yaml`.
         if text(&node, "apiVersion") == "v1" && text(&node, "kind").ends_with("List") {
-            let items = node.member("items").map(Node::items).unwrap_or_default();
+            let items = node.member("items").map_or_default(Node::items);
             for item in items {
                 self.add_document(file, item.clone(), namespace);
             }

@@ -42,10 +42,7 @@ pub fn grouped(program: Command) -> Command {
             .split(' ')
             .filter_map(|name| program.find_subcommand(name))
         {
-            let about = command
-                .get_about()
-                .map(ToString::to_string)
-                .unwrap_or_default();
+            let about = command.get_about().map_or_default(ToString::to_string);
             let word = command.get_name();
             list += &format!("  {name}{word:13}{name:#}  {about}\n");
         }

@@ -227,7 +227,7 @@ impl Entry {
                 traced.doubts.join("; ")
             ));
             let known: BTreeMap<_, _> = entry.rows.iter().map(|of| (&of.key, &of.value)).collect();
-            let mut written = written.as_ref().map(rows).unwrap_or_default();
+            let mut written = written.as_ref().map_or_default(rows);
             written.retain(|row| {
                 (!row.unconfirmed || entry.workload.is_some())
                     && known.get(&row.key) != Some(&&row.value)

@@ -176,9 +176,7 @@ fn of_workload(
     head: Option<&Head>,
 ) -> Vec<CopiedValue> {
     let namespace = reference_to(config).namespace;
-    let copied = head
-        .map(|head| workload::copies(&head.bundle))
-        .unwrap_or_default();
+    let copied = head.map_or_default(|head| workload::copies(&head.bundle));
     let mut maps: BTreeSet<_> = workload_maps(config).map(|map| map.name).collect();
     maps.extend(
         copied

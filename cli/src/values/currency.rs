@@ -24,7 +24,7 @@ pub fn doubt(config: &DistributedConfig, snapshot: &Snapshot) -> Option<String> 
         files.any(|file| file.state != UserState::Updated)
     });
     if let Some(pin) = &config.spec.pin {
-        let change = account.map(last_change).unwrap_or_default();
+        let change = account.map_or_default(last_change);
         Some(format!(
             "{name} is pinned to revision {}{change}",
             pin.revision

@@ -347,7 +347,7 @@ pub fn unknown_parts(traced: &Traced) -> Vec<UnknownPart> {
         at,
         secret: source.kind == SourceKind::Secret,
     };
-    let gaps = traced.merged.as_ref().map(Merged::gaps).unwrap_or_default();
+    let gaps = traced.merged.as_ref().map_or_default(Merged::gaps);
     let mut parts: Vec<_> = (gaps.iter())
         .map(|gap| part(&gap.source, Some(shown(&pointer::of(&gap.at)))))
         .collect();
@@ -433,9 +433,7 @@ fn written_keys(traced: &Traced, merged: &Merged, named: &str) -> Vec<ExplainedK
 fn published_keys(traced: &Traced, head: &Head) -> Vec<ExplainedKey> {
     let PublicValues { provenance, values } = PublicValues::of(&traced.config.spec, &head.bundle);
     let merged = traced.merged.as_ref();
-    let written = merged
-        .map(|merged| written_keys(traced, merged, ""))
-        .unwrap_or_default();
+    let written = merged.map_or_default(|merged| written_keys(traced, merged, ""));
     let mut written: BTreeMap<_, _> = written.into_iter().map(|of| (of.key.clone(), of)).collect();
     let mut keys = Vec::new();
     for (pointer, indexes) in provenance.leaves.iter().chain(&provenance.deleted) {

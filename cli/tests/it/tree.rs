@@ -120,7 +120,7 @@ fn a_config_in_an_earlier_wave_gets_a_warning_unless_a_job_needs_it() {
              spec: {{layers: [{{name: a, inline: {{port: 80}}}}], files: [{{path: app.yaml}}]}}}}\n",
             wave(own)
         );
-        let job = job.map(|at| reader("Job", at)).unwrap_or_default();
+        let job = job.map_or_default(|at| reader("Job", at));
         let all = config + &reader("Deployment", 0) + &job;
         let (code, text) = lint_folder(&[("all.yaml", &all)]);
         let found = (code, text.contains("before Deployment web in wave 0"));

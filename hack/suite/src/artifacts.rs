@@ -90,10 +90,10 @@ mod tests {
     const MESSAGES: &str = r#"
 {"reason":"compiler-artifact","package_id":"path+file:///w/tests#quorate-tests@0.1.0",
  "manifest_path":"/w/tests/Cargo.toml","target":{"kind":["test"],"name":"it"},
- "profile":{"test":true},"executable":"/w/target/debug/deps/it-1"}
+ "profile":{"test":true},"executable":"/w/target/debug/build/toy/1/out/it-1"}
 {"reason":"compiler-artifact","package_id":"path+file:///w/toy#0.1.0",
  "manifest_path":"/w/toy/Cargo.toml","target":{"kind":["lib"],"name":"toy"},
- "profile":{"test":true},"executable":"/w/target/debug/deps/toy-1"}
+ "profile":{"test":true},"executable":"/w/target/debug/build/toy/2/out/toy-2"}
 {"reason":"compiler-artifact","package_id":"path+file:///w/toy#0.1.0",
  "manifest_path":"/w/toy/Cargo.toml","target":{"kind":["bin"],"name":"toy"},
  "profile":{"test":false},"executable":"/w/target/debug/toy"}
@@ -112,7 +112,10 @@ not a message
         assert_eq!(labels, ["quorate-tests it", "toy lib"]);
         assert_eq!(found[0].package, "quorate-tests");
         assert_eq!(found[0].folder, Path::new("/w/tests"));
-        assert_eq!(found[1].executable, Path::new("/w/target/debug/deps/toy-1"));
+        assert_eq!(
+            found[1].executable,
+            Path::new("/w/target/debug/build/toy/2/out/toy-2")
+        );
     }
 
     #[test]

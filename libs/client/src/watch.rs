@@ -32,7 +32,6 @@ const HEALTHY_AGE: Duration = Duration::from_secs(60);
 /// error, it waits for a growing time, up to `longest_delay`, on top of what the API server asks
 /// for (`Retry-After`). Without a connection it waits briefly, and passes on one error in that
 /// time.
-#[must_use]
 pub fn watch<K: Resource + Clone + 'static>(
     api: Api<K>,
     params: ListParams,
@@ -43,7 +42,6 @@ pub fn watch<K: Resource + Clone + 'static>(
 
 /// Does what [`watch`] does, but lists only the objects that `listed` selects. Changes of the
 /// others are lost when it has to list again.
-#[must_use]
 pub fn watch_more<K: Resource + Clone + 'static>(
     api: Api<K>,
     listed: ListParams,

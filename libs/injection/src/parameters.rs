@@ -121,7 +121,7 @@ impl Parameters {
     /// Returns the value of a parameter.
     #[must_use]
     pub fn get(&self, name: &str) -> &str {
-        self.0.get(name).map(String::as_str).unwrap_or_default()
+        self.0.get(name).map_or_default(String::as_str)
     }
 }
 

@@ -104,10 +104,7 @@ impl<'v> Request<'v> {
             (name, annotations.get(name).cloned().unwrap_or_else(default))
         };
         let settings = SETTINGS.into_iter().map(setting).collect();
-        let names = annotations
-            .get("config")
-            .map(String::as_str)
-            .unwrap_or_default();
+        let names = annotations.get("config").map_or_default(String::as_str);
         // A pod that wants only the local API has no config.
         let has_none = names.trim().is_empty() && annotations.contains_key("api");
         let configs = names
@@ -138,10 +135,7 @@ impl<'v> Request<'v> {
     /// The value of a setting.
     #[must_use]
     pub fn setting(&self, name: &str) -> &str {
-        self.settings
-            .get(name)
-            .map(String::as_str)
-            .unwrap_or_default()
+        self.settings.get(name).map_or_default(String::as_str)
     }
 
     /// Whether the pod mounts this config.
@@ -216,5 +210,5 @@ fn is_well_formed(spec: &Value) -> bool {
 
 /// The items of a list; none if the value is not a list.
 pub fn list(value: &Value) -> &[Value] {
-    value.as_array().map(Vec::as_slice).unwrap_or_default()
+    value.as_array().map_or_default(Vec::as_slice)
 }

@@ -138,7 +138,7 @@ pub fn resolve_observed(
         ]
     };
     let doubts: Vec<_> = merged.iter().flat_map(doubts).flatten().collect();
-    let of_layers = merged.map(|merged| merged.notes).unwrap_or_default();
+    let of_layers = merged.map_or_default(|merged| merged.notes);
     (notes.unknown).extend(of_layers.gaps.into_iter().map(|gap| gap.source));
     (notes.absent, notes.blank) = (of_layers.absent, of_layers.blank);
     for warning in of_layers.warnings.into_iter().chain(doubts) {

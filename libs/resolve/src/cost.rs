@@ -47,20 +47,22 @@ pub fn check_yaml(bytes: &[u8]) -> Result<(), String> {
     for event in yaml::parser(text) {
         let (event, span) = event.map_err(|error| invalid(error.marker().line()))?;
         let (anchor, before) = match event {
-            Event::Scalar(text, _, anchor, _) => {
+            Event::Scalar {
+                value, anchor_id, ..
+            } => {
                 let before = weight;
-                weight += NODE_WEIGHT + text.len();
-                (anchor, before)
+                weight += NODE_WEIGHT + value.len();
+                (anchor_id, before)
             }
-            Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
-                open.push((anchor, weight));
+            Event::SequenceStart { anchor_id, .. } | Event::MappingStart { anchor_id, .. } => {
+                open.push((anchor_id, weight));
                 weight += NODE_WEIGHT;
                 continue;
             }
-            Event::SequenceEnd | Event::MappingEnd => open.pop().unwrap_or_default(),
-            Event::Alias(anchor) => {
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => open.pop().unwrap_or_default(),
+            Event::Alias { anchor_id, .. } => {
                 // An unfinished anchor contains its own alias.
-                let own = anchors.get(&anchor).copied().unwrap_or(max_added + 1);
+                let own = anchors.get(&anchor_id).copied().unwrap_or(max_added + 1);
                 (weight, added) = (weight + own, added + own);
                 (0, weight)
             }

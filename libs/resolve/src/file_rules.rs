@@ -61,7 +61,7 @@ pub fn check(
             continue;
         };
         let gaps = notes.partial_files.get(&of.path);
-        let gaps = gaps.map(Vec::as_slice).unwrap_or_default();
+        let gaps = gaps.map_or_default(Vec::as_slice);
         let found = match documents(spec, &of.path, file) {
             Err(reason) => {
                 let problem = Problem::new(ProblemKind::ValidationFailed, reason);

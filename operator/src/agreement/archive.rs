@@ -261,10 +261,7 @@ impl Archive<'_> {
             .filter_map(|(_, secret)| hash(secret));
         let referenced: BTreeSet<String> = replicated.chain([present.hash.clone()]).collect();
         let old = |secret: &&PartialObjectMeta<Secret>| {
-            let created = secret
-                .creation_timestamp()
-                .map(|time| time.0)
-                .unwrap_or_default();
+            let created = secret.creation_timestamp().map_or_default(|time| time.0);
             let age =
                 Duration::try_from(Timestamp::now().duration_since(created)).unwrap_or_default();
             age > UNREFERENCED_GRACE

@@ -171,7 +171,7 @@ impl Keeper {
                 so_far = spawn_blocking(hide).await.ok();
             }
         }
-        Ok(so_far.map(Redaction::finish).unwrap_or_default())
+        Ok(so_far.map_or_default(Redaction::finish))
     }
 
     async fn last_words(

@@ -27,9 +27,7 @@ pub(super) fn origin(pod: &PodObject, pin: &str) -> Origin {
     let was_refused = copies.is_some_and(|suffix| suffix == names::COPIES_REFUSED);
     Origin {
         // The API server accepts any text as the uid of an owner.
-        owner: owner
-            .map(|of| format!("{:.36}", of.uid))
-            .unwrap_or_default(),
+        owner: owner.map_or_default(|of| format!("{:.36}", of.uid)),
         version: version.cloned().unwrap_or_default(),
         pin: pod
             .annotations()

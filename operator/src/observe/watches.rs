@@ -356,10 +356,7 @@ pub fn parse_replica(object: &ConfigReplica) -> (Key, ReplicaReport) {
             refused_by: spec.refused_by,
             has_subscriber: object.spec.has_subscriber(),
         },
-        created_at: object
-            .creation_timestamp()
-            .map(|time| time.0)
-            .unwrap_or_default(),
+        created_at: object.creation_timestamp().map_or_default(|time| time.0),
     };
     (key, replica)
 }

@@ -447,7 +447,7 @@ impl Holder<'_> {
                 version: self.sources.version(&source.within(&namespace)),
                 only_keys: usage.only_keys.clone(),
                 outcome,
-                withheld_keys: withheld.map(|lack| lack.keys.clone()).unwrap_or_default(),
+                withheld_keys: withheld.map_or_default(|lack| lack.keys.clone()),
             };
             (source.clone(), stance)
         });

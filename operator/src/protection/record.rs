@@ -112,9 +112,7 @@ pub async fn read(
     Ok(secret.and_then(|secret| {
         let layout = secret.annotations().get(names::LAYOUT);
         Some(Record {
-            layout: layout
-                .map(|text| Layout::from_text(text))
-                .unwrap_or_default(),
+            layout: layout.map_or_default(|text| Layout::from_text(text)),
             content: Head::from_secret(&secret).ok()?,
         })
     }))

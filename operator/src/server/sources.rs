@@ -27,8 +27,7 @@ impl Sources {
             let lacking = status
                 .account
                 .as_ref()
-                .map(|account| account.lacking_secrets.clone())
-                .unwrap_or_default();
+                .map_or_default(|account| account.lacking_secrets.clone());
             (!waiting.is_empty() || !certificates.is_empty() || !lacking.is_empty()).then(|| {
                 (
                     Key::of(&**config),

@@ -25,8 +25,7 @@ impl Store {
         self.lock()
             .entries
             .get(key)
-            .map(|entry| entry.verdict.clone())
-            .unwrap_or_default()
+            .map_or_default(|entry| entry.verdict.clone())
     }
 
     /// Records a verdict. A new one triggers the configs that merge this one's layers.

@@ -236,7 +236,7 @@ impl Protections {
     pub fn get(&self, config: &Key) -> Protection {
         let inner = self.inner.lock();
         let known = inner.configs.get(config);
-        known.map(|of| of.state.clone()).unwrap_or_default()
+        known.map_or_default(|of| of.state.clone())
     }
 
     /// Changes it, unless the config is gone.

@@ -33,8 +33,7 @@ impl VolumePod {
                 .annotations()
                 .get(names::REVISION)
                 .filter(|text| text.len() <= MAX_ANNOTATION_BYTES)
-                .map(|text| decode(text))
-                .unwrap_or_default(),
+                .map_or_default(|text| decode(text)),
         }
     }
 

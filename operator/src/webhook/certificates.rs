@@ -9,7 +9,6 @@ use rcgen::{
     KeyUsagePurpose,
 };
 use rustls::{
-    crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
     sign::CertifiedKey,
 };
@@ -58,7 +57,7 @@ impl Certificates {
         }
         let chain = vec![CertificateDer::from_pem_slice(self.current.server.as_bytes()).ok()?];
         let key = PrivateKeyDer::from_pem_slice(self.current.key.as_bytes()).ok()?;
-        CertifiedKey::from_der(chain, key, &ring::default_provider()).ok()
+        CertifiedKey::from_der(chain, key, &crate::tls::provider()).ok()
     }
 
     /// Returns the `caBundle`.
@@ -126,7 +125,7 @@ mod tests {
         let (mut roots, bundle) = (RootCertStore::empty(), api_server.bundle());
         roots
             .add_parsable_certificates(CertificateDer::pem_slice_iter(bundle.as_bytes()).flatten());
-        let provider = ring::default_provider().into();
+        let provider = crate::tls::provider();
         let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider);
         let served = replica.serving(HOST, replica.rotated_at).unwrap();
         let now = UnixTime::since_unix_epoch(now.as_duration().unsigned_abs());

@@ -169,7 +169,7 @@ impl Holder {
         };
         let api = Api::<DynamicObject>::namespaced_with(self.client.clone(), namespace, &resource);
         let read = found(call(|| format!("get {object}"), api.get_metadata(name)).await)?;
-        let metadata = read.map(|read| read.metadata).unwrap_or_default();
+        let metadata = read.map_or_default(|read| read.metadata);
         let version = if is_workload {
             metadata.generation.map(|number| number.to_string())
         } else {

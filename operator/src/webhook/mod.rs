@@ -29,7 +29,7 @@ use kube::Client;
 use quorate_http_server::{MAX_BODY_BYTES, Server, Socket};
 use quorate_injection::Parameters;
 use quorate_judge::Key;
-use rustls::{ServerConfig, crypto::ring};
+use rustls::ServerConfig;
 use tokio::{
     net::TcpListener,
     sync::{Mutex, Semaphore, SemaphorePermit},
@@ -90,7 +90,7 @@ impl Webhook {
             protected: operator.store.protections.kinds.clone(),
         };
         let rotation = Arc::new(Rotation::new(objects, &operator.health));
-        let tls = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let tls = ServerConfig::builder_with_provider(crate::tls::provider())
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_cert_resolver(rotation.clone());

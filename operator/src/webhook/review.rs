@@ -54,10 +54,7 @@ pub(super) fn parse(body: &[u8]) -> Result<(Value, String), StatusCode> {
         return Err(StatusCode::PAYLOAD_TOO_LARGE);
     }
     let mut review: Value = serde_json::from_slice(body).map_err(|_| StatusCode::BAD_REQUEST)?;
-    let request = review
-        .get_mut("request")
-        .map(Value::take)
-        .unwrap_or_default();
+    let request = review.get_mut("request").map_or_default(Value::take);
     let uid = request["uid"]
         .as_str()
         .filter(|uid| uid.len() <= MAX_UID_BYTES);

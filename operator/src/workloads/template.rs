@@ -164,9 +164,7 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
     template.availability = availability(kind, &object);
     template.progress = is_observed(&object).then(|| progress(&object.status));
     let selector = Selector::try_from(spec.selector.clone().unwrap_or_default());
-    template.selector = selector
-        .map(|selector| selector.to_string())
-        .unwrap_or_default();
+    template.selector = selector.map_or_default(|selector| selector.to_string());
     template.desired = usize::try_from(desired_pods(&object)).unwrap_or_default();
     template.is_paused = spec.paused || spec.update_strategy.r#type == "OnDelete";
     template.succession = succession(kind, spec);
@@ -213,8 +211,7 @@ fn read_configs(listed: Option<&str>) -> Vec<String> {
 pub fn marks_of(workload: &serde_json::Value) -> Marks {
     let object = Object::deserialize(workload).unwrap_or_default();
     let pods = object.spec.template.as_ref();
-    pods.map(|pods| marks(&object, &pods.metadata))
-        .unwrap_or_default()
+    pods.map_or_default(|pods| marks(&object, &pods.metadata))
 }
 
 fn marks(workload: &Object, pods: &Metadata) -> Marks {

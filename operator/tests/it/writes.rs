@@ -365,20 +365,22 @@ async fn metrics_count_publications_and_their_latency() {
     // A failed run does not publish the change. The next one does, and the latency includes both.
     server.forbid(MAPS);
     assert!(run(&operator, &key()).await.is_err());
-    assert!(
+    assert_eq!(
         (
             value("propagation_seconds_count"),
             value("publications_total")
-        ) == (0.0, 0.0)
+        ),
+        (0.0, 0.0)
     );
     tokio::time::sleep(Duration::from_secs(7)).await;
     server.allow(MAPS);
     run(&operator, &key()).await.unwrap();
-    assert!(
+    assert_eq!(
         (
             value("propagation_seconds_count"),
             value("publications_total")
-        ) == (1.0, 1.0)
+        ),
+        (1.0, 1.0)
     );
     assert!(
         value("propagation_seconds_sum") >= 7.0,
@@ -400,5 +402,8 @@ async fn metrics_count_publications_and_their_latency() {
         .get(&format!("{SECRETS}/{}", names::head_name("web")))
         .unwrap();
     assert_ne!(before["data"], after["data"]);
-    assert!((head(&server).revision, value("publications_total")) == (1, 1.0));
+    assert_eq!(
+        (head(&server).revision, value("publications_total")),
+        (1, 1.0)
+    );
 }

@@ -426,8 +426,7 @@ impl<D: Disk + Send + Sync + 'static> ContentManager<D> {
             changed: &self
                 .active
                 .as_ref()
-                .map(|active| hooks::changed_paths(active, &staged.set))
-                .unwrap_or_default(),
+                .map_or_default(|active| hooks::changed_paths(active, &staged.set)),
             staged: Some(&staged.folder),
         };
         if let Some(check) = &self.shared.check {

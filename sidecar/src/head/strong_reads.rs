@@ -102,8 +102,7 @@ impl StrongReads {
         Batch(
             self.0
                 .get(config)
-                .map(|slot| std::mem::take(&mut slot.state.lock().waiting))
-                .unwrap_or_default(),
+                .map_or_default(|slot| std::mem::take(&mut slot.state.lock().waiting)),
         )
     }
 

@@ -24,6 +24,7 @@ pub fn connector(
         is_this_pod || !authorities.is_empty(),
         "https to another host needs a ca.crt in the hook's credentials"
     );
+    #[expect(deprecated, reason = "ring is the workspace's only provider")]
     let provider = crypto::ring::default_provider();
     let verifier = Verifier {
         authorities,

@@ -397,10 +397,7 @@ async fn a_signal_finds_a_renamed_program_by_its_script() {
         let sent = hooks::signal(format!("USR1:{name}").parse().unwrap()).await;
         let output = String::from_utf8(first.wait_with_output().unwrap().stdout).unwrap();
         assert_eq!(output.trim(), said, "{command:?}");
-        let reason = sent
-            .err()
-            .map(|error| error.to_string())
-            .unwrap_or_default();
+        let reason = sent.err().map_or_default(|error| error.to_string());
         assert!(
             reason.contains(error) && reason.is_empty() == error.is_empty(),
             "{reason}"

@@ -37,6 +37,7 @@ impl Server {
 
     async fn with(certificate: &Certificate, key: &KeyPair) -> Self {
         let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
+        #[expect(deprecated, reason = "ring is the workspace's only provider")]
         let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()

@@ -33,7 +33,7 @@ fn run() -> Result<String> {
         .args(["describe", "--always", "--dirty"])
         .current_dir(root())
         .output();
-    let commit = String::from_utf8(git.map(|git| git.stdout).unwrap_or_default())?;
+    let commit = String::from_utf8(git.map_or_default(|git| git.stdout))?;
     let cpus = fs::read_to_string("/proc/cpuinfo")?;
     let model = cpus
         .lines()

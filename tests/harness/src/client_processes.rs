@@ -170,8 +170,7 @@ impl ClientProcesses {
     pub fn output_lines_of(&self, index: usize) -> Vec<String> {
         self.processes
             .get(index)
-            .map(|process| lines(&process.log))
-            .unwrap_or_default()
+            .map_or_default(|process| lines(&process.log))
     }
 
     /// Returns the first error messages of the running clients.

@@ -34,3 +34,7 @@ pub mod wait;
 
 pub use cluster::Cluster;
 pub use quorate_images as images;
+
+// Only here for its features: see Cargo.toml.
+#[cfg(feature = "default")]
+use getrandom_03 as _;

@@ -34,14 +34,7 @@ pub fn path_of(name: &str) -> Result<PathBuf> {
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
         .clone();
-    let own = std::env::current_exe()?;
-    let beside = own.parent().context("no folder")?;
-    let own_folder = if beside.ends_with("deps") {
-        beside.parent().context("no folder")?
-    } else {
-        beside
-    };
-    let path = other.as_deref().unwrap_or(own_folder).join(name);
+    let path = other.map_or_else(quorate_images::own_build, Ok)?.join(name);
     anyhow::ensure!(
         path.exists(),
         "{} is not built: cargo build --workspace",

@@ -329,7 +329,7 @@ async fn no_pod_fails_while_certificates_rotate() {
     // An upgrade keeps both, and a new replica serves the new certificate.
     drop(called);
     helm(&cluster, "upgrade", &["--reuse-values"]);
-    assert!(rotated == (certificates(&cluster), bundle(&cluster)));
+    assert_eq!(rotated, (certificates(&cluster), bundle(&cluster)));
     let _called = replica(&cluster, true).await;
     probe(&cluster).await.unwrap();
 

@@ -55,6 +55,7 @@ async fn answer(tls: TlsAcceptor, stream: TcpStream, metrics: SharedMetrics) -> 
 async fn serve_metrics(env: &TestEnv<'_>) -> SharedMetrics {
     let made = rcgen::generate_simple_self_signed(["metrics".to_owned()]).unwrap();
     let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
+    #[expect(deprecated, reason = "ring is the workspace's only provider")]
     let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
         .unwrap()

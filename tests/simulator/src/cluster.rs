@@ -50,7 +50,7 @@ impl Cluster {
 }
 
 fn json(object: Option<&Arc<Object>>) -> Arc<Value> {
-    object.map(|one| Arc::clone(&one.json)).unwrap_or_default()
+    object.map_or_default(|one| Arc::clone(&one.json))
 }
 
 /// Returns the time by the clocks of the API servers, which are right.

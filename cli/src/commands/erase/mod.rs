@@ -59,7 +59,7 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &EraseArgs) -> Re
     let readers = Box::pin(readers(cluster, &configs, &source)).await?;
     let judge = Judge {
         secret: name,
-        current: current.as_ref().map(Keys::from).unwrap_or_default(),
+        current: current.as_ref().map_or_default(Keys::from),
         readers,
     };
     let holders = holders(cluster, &judge).await?;

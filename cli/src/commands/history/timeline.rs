@@ -75,11 +75,7 @@ fn events(config: &DistributedConfig, since: Timestamp) -> Vec<Event> {
     let Some(status) = &config.status else {
         return Vec::new();
     };
-    let changes = status
-        .account
-        .as_deref()
-        .map(Account::changes)
-        .unwrap_or_default();
+    let changes = status.account.as_deref().map_or_default(Account::changes);
     let is_listed = |entry: &&HistoryEntry| {
         let mut revisions = changes.iter().map(revision_of);
         revisions.any(|revision| revision == Some(entry.revision))

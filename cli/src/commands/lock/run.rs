@@ -48,7 +48,7 @@ const RELEASE_LIMIT: Duration = Duration::from_secs(5);
 pub async fn run(target: &Target, options: &LockRunArgs) -> Result {
     let ttl = Duration::from(options.ttl);
     let lease = lease_name(&options.lock).map_err(|error| usage_error(&error))?;
-    let min_hold = MinHold::new(options.min_hold.map(Duration::from).unwrap_or_default())
+    let min_hold = MinHold::new(options.min_hold.map_or_default(Duration::from))
         .map_err(|error| usage_error(&error))?;
     if !(SHORTEST_TTL..=LONGEST_TTL).contains(&ttl) {
         return Err(usage_error(&Invalid::Ttl { given: ttl }));

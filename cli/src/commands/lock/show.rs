@@ -279,7 +279,7 @@ fn rows(style: Style, locks: &[LockView], namespaces: bool, now: Timestamp) -> S
     if locks.is_empty() {
         return "no locks\n".to_owned();
     }
-    let since = |time: Option<Timestamp>| time.map(|time| age(time, now)).unwrap_or_default();
+    let since = |time: Option<Timestamp>| time.map_or_default(|time| age(time, now));
     let has_clusters = locks.iter().any(|lock| lock.clusters().is_some());
     let row = |lock: &LockView| -> Vec<Cell> {
         let how = match (&lock.foreign, lock.holders.first()) {
@@ -299,10 +299,7 @@ fn rows(style: Style, locks: &[LockView], namespaces: bool, now: Timestamp) -> S
                 since(lock.renewed.filter(|_| held)),
                 if lock.overdue { Tone::Bad } else { Tone::Faint },
             ),
-            lock.token
-                .map(|token| token.to_string())
-                .unwrap_or_default()
-                .into(),
+            lock.token.map_or_default(|token| token.to_string()).into(),
             lock.transitions.to_string().into(),
         ];
         if has_clusters {
@@ -409,8 +406,7 @@ fn claims_text(style: Style, title: &str, claims: &[ClaimView]) -> String {
             format!("{}s", claim.ttl_millis.div_ceil(1000)).into(),
             claim
                 .renewals
-                .map(|renewals| renewals.to_string())
-                .unwrap_or_default()
+                .map_or_default(|renewals| renewals.to_string())
                 .into(),
             pod.unwrap_or_default().into(),
             claim.claim.as_str().into(),

@@ -252,10 +252,7 @@ fn rebuilt_head(
 }
 
 fn compare(preview: &mut Preview, config: &DistributedConfig, head: Option<&Head>, files: &Bundle) {
-    let (hash, number) = (
-        files.hash(),
-        head.map(|head| head.revision).unwrap_or_default(),
-    );
+    let (hash, number) = (files.hash(), head.map_or_default(|head| head.revision));
     (preview.effect, preview.message) = effect(config, head, &hash, &format!("revision {number}"));
     preview.outcome = effect(config, head, &hash, "the published revision").1;
     preview.files = compare_revisions(
@@ -303,11 +300,7 @@ fn compare_known_parts(preview: &mut Preview, old: Option<&Resolved>, new: &Reso
         }
         bundle
     };
-    preview.files = compare_revisions(
-        &new.side.config,
-        &old.map(known).unwrap_or_default(),
-        &known(new),
-    );
+    preview.files = compare_revisions(&new.side.config, &old.map_or_default(known), &known(new));
     preview.files.retain(|file| {
         let is_only_secret = has_unknown_secret && file.secret && file.diff.is_none();
         file.change != FileChange::Unchanged && !is_only_secret

@@ -35,15 +35,24 @@ pub struct Archive {
 /// The build profile of releases.
 pub const SHIPPED: &str = "release";
 
+/// Returns the folder of this program's build, such as `target/debug`.
+///
+/// # Errors
+/// When the path of this program is unknown.
+pub fn own_build() -> Result<PathBuf> {
+    let program = std::env::current_exe()?;
+    let beside = program.parent().context("no folder")?;
+    // Cargo leaves a test program in `build/PACKAGE/HASH/out`.
+    let depth = if beside.ends_with("out") { 4 } else { 0 };
+    Ok(beside.ancestors().nth(depth).context("no folder")?.into())
+}
+
 /// Returns the build profile of this program. Tests use images that are quick to build, and
 /// benchmarks use the released ones.
 #[must_use]
 pub fn own_profile() -> &'static str {
-    // Only the folder tells `quick` from `dev`. Tests are in its subfolder `deps`.
-    let program = std::env::current_exe().unwrap_or_default();
-    let is_quick = (program.parent())
-        .is_some_and(|folder| folder.ends_with("quick") || folder.ends_with("quick/deps"));
-    if is_quick {
+    // Only the folder tells `quick` from `dev`.
+    if own_build().is_ok_and(|folder| folder.ends_with("quick")) {
         "quick"
     } else if cfg!(debug_assertions) {
         "dev"
@@ -347,7 +356,7 @@ fn quoted_pairs(text: &str) -> Result<Vec<(String, Value)>> {
         parts.last().is_some_and(|rest| rest.is_empty()),
         "write labels as name=\"value\""
     );
-    let pairs = parts.chunks_exact(2).map(|pair| {
+    let pairs = parts.as_chunks::<2>().0.iter().map(|pair| {
         let name = pair[0]
             .trim()
             .strip_suffix('=')

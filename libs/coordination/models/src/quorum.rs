@@ -125,10 +125,7 @@ impl System {
             Message::Promised(ballot, from, had) => {
                 let own = &mut self.clients[proposer(&ballot)].proposer;
                 if let Some(Prepared::After(latest)) = own.promised(&ballot, from, had) {
-                    self.append(
-                        ballot,
-                        latest.map(|latest| latest.value).unwrap_or_default(),
-                    );
+                    self.append(ballot, latest.map_or_default(|latest| latest.value));
                 }
             }
             Message::Accepted(ballot, from) => {

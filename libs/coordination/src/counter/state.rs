@@ -442,7 +442,7 @@ impl CounterState {
             .iter()
             .filter(|(_, writer)| writer.awaited);
         let next = awaited.min_by_key(|(_, writer)| writer.lamport);
-        self.status.next = next.map(|(id, _)| id.clone()).unwrap_or_default();
+        self.status.next = next.map_or_default(|(id, _)| id.clone());
     }
 }
 

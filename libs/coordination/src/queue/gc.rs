@@ -285,7 +285,7 @@ impl Collector<'_> {
                         namespace,
                         name,
                         state,
-                        reported: known.map(|known| known.reported).unwrap_or_default(),
+                        reported: known.map_or_default(|known| known.reported),
                         present: true,
                     },
                 );

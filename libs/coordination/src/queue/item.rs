@@ -390,7 +390,7 @@ impl Item {
 
     fn dead_letter(&self, why: Option<&str>) -> Self {
         let times = self.counted_attempts();
-        let why = why.map(|why| format!(": {why}")).unwrap_or_default();
+        let why = why.map_or_default(|why| format!(": {why}"));
         let message = format!("delivered {times} times, which is the limit{why}");
         self.unclaimed(QueueItemState::Dead, Some(&message))
     }

@@ -85,7 +85,7 @@ impl Numbered for QueueState {
 /// Returns the uid of the queue that owns an item; an empty text if there is none.
 pub(super) fn queue_uid(owners: &[OwnerReference]) -> String {
     let queue = (owners.iter()).find(|owner| owner.kind == DistributedQueue::kind(&()));
-    queue.map(|queue| queue.uid.clone()).unwrap_or_default()
+    queue.map_or_default(|queue| queue.uid.clone())
 }
 
 impl Item {

@@ -130,7 +130,7 @@ impl<S: Store> Queue<S> {
     ) -> Result<Option<Delivery<S>>, QueueError> {
         let informer = &self.0.informer;
         let guard = PickGuard(informer, picked.name);
-        let spec = informer.queue().map(|queue| queue.spec).unwrap_or_default();
+        let spec = informer.queue().map_or_default(|queue| queue.spec);
         let claim = Claim {
             id: self.session().random.id(),
             by: self.identity(),

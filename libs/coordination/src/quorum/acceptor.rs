@@ -152,8 +152,7 @@ impl<S: Clone> AcceptorState<S> {
         let promised = self
             .accepted
             .as_ref()
-            .map(|accepted| accepted.ballot.clone())
-            .unwrap_or_default();
+            .map_or_default(|accepted| accepted.ballot.clone());
         Self {
             promised,
             uid: None,

@@ -239,7 +239,7 @@ impl<S: Value, L: Transport<S>> ReconfigurableRegister<S, L> {
                 after: at.version.clone(),
             };
             let last = Chosen {
-                value: Some(at.state).filter(|_| at.version.round > 0),
+                value: (at.version.round > 0).then_some(at.state),
                 next: Some(next),
             };
             match now.register.swap_epoch(&at.version, &last).await {

@@ -122,11 +122,9 @@ impl KubeState for MemberState {
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let holder = self.holder.as_ref();
         let annotation_state = LeaseAnnotation {
-            claim: holder
-                .map(|holder| holder.claim.clone())
-                .unwrap_or_default(),
-            renewals: holder.map(|holder| holder.renewals).unwrap_or_default(),
-            ttl_millis: holder.map(|holder| millis(holder.ttl)).unwrap_or_default(),
+            claim: holder.map_or_default(|holder| holder.claim.clone()),
+            renewals: holder.map_or_default(|holder| holder.renewals),
+            ttl_millis: holder.map_or_default(|holder| millis(holder.ttl)),
             longest_millis: millis(self.longest),
         };
         let annotations = metadata.annotations.get_or_insert_default();
@@ -141,7 +139,7 @@ impl KubeState for MemberState {
         let seconds = holder.map_or(1, |holder| whole_seconds(holder.ttl));
         let spec = LeaseSpec {
             // An empty string means a free Lease, also to client-go.
-            holder_identity: Some(holder.map(identity).unwrap_or_default()),
+            holder_identity: Some(holder.map_or_default(identity)),
             lease_duration_seconds: Some(seconds),
             renew_time: self.written.map(MicroTime),
             ..LeaseSpec::default()

@@ -387,9 +387,8 @@ pub(crate) fn classify(verb: &str, cause: &Cause) -> RegisterError {
         404 if verb == "update" => RegisterError::Conflict,
         // An admission policy gives its own advice.
         403 if !status.message.contains("ValidatingAdmissionPolicy") => {
-            let advice = quorate_client::role_advice(status)
-                .map(|advice| format!(". {advice}"))
-                .unwrap_or_default();
+            let advice =
+                quorate_client::role_advice(status).map_or_default(|advice| format!(". {advice}"));
             RegisterError::Refused(format!("{FORBIDDEN} to {verb} it: {cause}{advice}"))
         }
         400 | 401 | 403 | 404 | 405 | 406 | 410 | 413 | 415 | 422 => {

@@ -145,7 +145,7 @@ impl Hlc {
         let next = |now: u64| Stamp(now.max(seen.0)).next().max(Stamp::of(wall)).0;
         let before = self
             .0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |now| Some(next(now)));
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |now| Some(next(now)));
         Stamp(next(before.unwrap_or_else(|now| now)))
     }
 }

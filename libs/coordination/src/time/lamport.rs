@@ -53,7 +53,7 @@ impl Lamport {
         let next = |now: i64| now.max(seen).saturating_add(1);
         let before = self
             .0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |now| Some(next(now)));
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |now| Some(next(now)));
         next(before.unwrap_or_else(|now| now))
     }
 }

@@ -50,8 +50,11 @@ fn written<O>(step: Step<LockState, O>) -> LockState {
 /// Returns the size of the Lease's annotations, and checks that both stored forms lose nothing.
 fn stored_bytes(state: &LockState) -> usize {
     let lease = state.to_object(ObjectMeta::default());
-    assert!(LockState::from_object(&lease).unwrap() == *state);
-    assert!(serde_json::from_value::<LockState>(json!(state)).unwrap() == *state);
+    assert_eq!(LockState::from_object(&lease).unwrap(), *state);
+    assert_eq!(
+        serde_json::from_value::<LockState>(json!(state)).unwrap(),
+        *state
+    );
     lease
         .metadata
         .annotations
@@ -90,7 +93,7 @@ fn a_lease_has_room_for_1024_pods() {
     }
     // The last holders have no room for their names.
     assert!(state.holders[511].claim.is_anonymous());
-    assert!(state.introduce(&claim(511)) == Step::Answer(()));
+    assert_eq!(state.introduce(&claim(511)), Step::Answer(()));
     let ids = state.waiters.iter().map(|claim| claim.id.clone());
     state.probes = ids.map(|id| (id.into(), Probe::Passed(u32::MAX))).collect();
     assert!(stored_bytes(&state) < 250 * 1024);

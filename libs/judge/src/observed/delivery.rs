@@ -77,8 +77,8 @@ impl Delivery {
         let status = config.status.as_ref();
         Self {
             config_uid: config.metadata.uid.clone(),
-            outputs: status.map(|s| s.outputs.clone()).unwrap_or_default(),
-            restarts: status.map(|s| s.restarts.clone()).unwrap_or_default(),
+            outputs: status.map_or_default(|s| s.outputs.clone()),
+            restarts: status.map_or_default(|s| s.restarts.clone()),
             ..Self::default()
         }
     }

@@ -460,7 +460,6 @@ impl PodHealth {
     }
 
     /// The recorded ends of containers, oldest first.
-    #[must_use]
     pub fn ends(&self) -> impl DoubleEndedIterator<Item = &Incident> {
         (self.incidents.iter()).filter(|incident| incident.exit.is_some())
     }

@@ -249,9 +249,7 @@ pub fn run_failed(
     source: Option<&SourceRef>,
     error: &dyn std::fmt::Display,
 ) -> ConditionSet {
-    let location = source
-        .map(|source| referring_items(config, source))
-        .unwrap_or_default();
+    let location = source.map_or_default(|source| referring_items(config, source));
     let message = format!("{location}{error}; retrying");
     ConditionSet {
         ready: None,

@@ -204,7 +204,7 @@ pub fn workload_verdict(
             Reason::Pinned.as_str()
         }
         () if rollback.is_some() => Reason::RolledBack.as_str(),
-        () => Some(conditions.reason.as_str()).filter(|_| conditions.stalled)?,
+        () => conditions.stalled.then_some(conditions.reason.as_str())?,
     };
     // The verdict stays on the workload while a later change or a second try is under way. The
     // conditions are then about that trial, so the message comes from the rollback or the failure.

@@ -27,7 +27,7 @@ pub(super) fn note(head: &Head) -> Option<String> {
     let state = &head.rollout_state;
     let is_published = head.revision > state.health.returned?.after && head.restored.is_none();
     let has_pods = is_published || state.rollout.is_some();
-    Some(status(head)?.message).filter(|_| has_pods)
+    has_pods.then_some(status(head)?.message)
 }
 
 /// The event of a return that the status does not show yet.

@@ -135,8 +135,7 @@ fn take(document: &mut Value, name: &str) -> Vec<String> {
             (Some(rest), _) => {
                 let below = rest
                     .strip_prefix('.')
-                    .map(|rest| take(member, rest))
-                    .unwrap_or_default();
+                    .map_or_default(|rest| take(member, rest));
                 let is_emptied =
                     !below.is_empty() && matches!(member, Value::Object(left) if left.is_empty());
                 found.extend(below);

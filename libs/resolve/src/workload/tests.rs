@@ -379,8 +379,7 @@ fn rules_follow_a_source_to_each_hashed_name() {
             crate::resolve_observed(&with_files(&config, &new), &sources, Some(&old), &|_| ());
         resolved
             .err()
-            .map(|problems| problems.to_string())
-            .unwrap_or_default()
+            .map_or_default(|problems| problems.to_string())
     };
     let hashed = "configmap/web-t9k7h5g2f8";
     for path in [

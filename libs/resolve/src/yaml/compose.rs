@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet, hash_map};
 
-use granit_parser::{Event, ScalarStyle, Span, Tag};
+use granit_parser::{Event, ScalarKind, Span, Tag};
 
 use super::{
     Style, Written,
@@ -84,10 +84,17 @@ impl Composer {
             column: span.start.col() + 1,
         };
         match event {
-            Event::DocumentStart(..) => self.document = position,
-            Event::DocumentEnd => self.anchors.clear(),
-            Event::Scalar(text, style, anchor, tag) => {
-                let is_plain = style == ScalarStyle::Plain && tag.is_none();
+            Event::DocumentStart { .. } => self.document = position,
+            Event::DocumentEnd { .. } => self.anchors.clear(),
+            Event::Scalar {
+                value: text,
+                style,
+                anchor_id,
+                tag,
+                ..
+            } => {
+                let style = style.kind();
+                let is_plain = style == ScalarKind::Plain && tag.is_none();
                 if is_plain && text == "<<" && self.awaits_key() {
                     return self.begin_merge(position);
                 }
@@ -101,23 +108,23 @@ impl Composer {
                     });
                 let node = Node {
                     position,
-                    is_literal: style == ScalarStyle::Literal,
+                    is_literal: style == ScalarKind::Literal,
                     written: is_spelled.then(|| written(&text, style)).flatten(),
                     kind: kind.unwrap_or_else(|| Kind::Text(text.into_owned())),
                 };
                 self.weight += weight;
-                self.finish(node, anchor, weight);
+                self.finish(node, anchor_id, weight);
             }
-            Event::SequenceStart(_, anchor, tag) => {
+            Event::SequenceStart { anchor_id, tag, .. } => {
                 self.check_tag(position, tag.as_deref(), "seq");
-                self.begin(position, anchor, OpenKind::List(Vec::new()));
+                self.begin(position, anchor_id, OpenKind::List(Vec::new()));
             }
-            Event::MappingStart(_, anchor, tag) => {
+            Event::MappingStart { anchor_id, tag, .. } => {
                 self.check_tag(position, tag.as_deref(), "map");
-                self.begin(position, anchor, OpenKind::Map(OpenMap::default()));
+                self.begin(position, anchor_id, OpenKind::Map(OpenMap::default()));
             }
-            Event::SequenceEnd | Event::MappingEnd => self.end(),
-            Event::Alias(anchor) => self.alias(position, anchor),
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => self.end(),
+            Event::Alias { anchor_id, .. } => self.alias(position, anchor_id),
             _ => {}
         }
         if self.is_too_large() {
@@ -163,12 +170,12 @@ impl Composer {
     fn resolve(
         &self,
         text: &str,
-        style: ScalarStyle,
+        style: ScalarKind,
         tag: Option<&Tag>,
     ) -> Result<Option<Kind>, ScalarError> {
         match tag {
             Some(tag) => self.schema.resolve_tagged(text, tag),
-            None if style != ScalarStyle::Plain => Ok(None),
+            None if style != ScalarKind::Plain => Ok(None),
             // Keys are strings: the text of a number stays as it is.
             None if self.schema != Schema::Kubectl && self.awaits_key() => {
                 Ok(is_null(text).then_some(Kind::Null))
@@ -393,14 +400,15 @@ impl OpenMap {
     }
 }
 
-fn written(text: &str, style: ScalarStyle) -> Option<Written> {
+fn written(text: &str, style: ScalarKind) -> Option<Written> {
     Some(match style {
-        ScalarStyle::Plain if text.is_empty() => Written::Omitted,
-        ScalarStyle::Plain if is_plain_in_yaml(text) => return None,
-        ScalarStyle::Plain => Written::Plain(text.into()),
-        ScalarStyle::SingleQuoted => Written::Marked(Style::Single),
-        ScalarStyle::DoubleQuoted => Written::Marked(Style::Double),
-        ScalarStyle::Literal | ScalarStyle::Folded => Written::Marked(Style::Block),
+        ScalarKind::Plain if text.is_empty() => Written::Omitted,
+        ScalarKind::Plain if is_plain_in_yaml(text) => return None,
+        ScalarKind::Plain => Written::Plain(text.into()),
+        ScalarKind::SingleQuoted => Written::Marked(Style::Single),
+        ScalarKind::DoubleQuoted => Written::Marked(Style::Double),
+        ScalarKind::Literal | ScalarKind::Folded => Written::Marked(Style::Block),
+        _ => return None,
     })
 }
 

@@ -6,7 +6,7 @@ mod node;
 mod scalar;
 mod spelling;
 
-use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError, StrInput};
+use granit_parser::{ErrorKind, Event, Parser, ScanError, StrInput};
 
 use crate::{
     ParseError, Position, Value,
@@ -72,9 +72,8 @@ fn composed(text: &str, schema: Schema, is_single: bool) -> Result<Composer, Par
     for event in parser(text) {
         let (mut event, span) = event.map_err(|error| syntax_error(&error))?;
         // The parser reports a value that is left out as `~`, which nobody has written.
-        if let Event::Scalar(value, ScalarStyle::Plain, ..) = &mut event
-            && *value == "~"
-            && (span.start.byte_offset()).is_some_and(|at| text.as_bytes().get(at) != Some(&b'~'))
+        if let Event::Scalar { value, style, .. } = &mut event
+            && style.is_omitted()
         {
             *value = "".into();
         }

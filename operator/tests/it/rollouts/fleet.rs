@@ -346,11 +346,8 @@ impl Fleet {
             eligible_voters: self
                 .candidate
                 .as_ref()
-                .map(|(_, _, text)| decode_voters(text))
-                .unwrap_or_default(),
-            gates: step_state
-                .map(|step_state| step_state.gates.clone())
-                .unwrap_or_default(),
+                .map_or_default(|(_, _, text)| decode_voters(text)),
+            gates: step_state.map_or_default(|step_state| step_state.gates.clone()),
             baking_since: step_state.and_then(|step_state| step_state.baking_since),
             changed_by: None,
             term: 0,

@@ -294,7 +294,7 @@ impl LocalApi {
             .send(
                 (method, path),
                 &headers,
-                body.map(Value::to_string).unwrap_or_default(),
+                body.map_or_default(Value::to_string),
             )
             .await;
         if response.status < 300

@@ -103,8 +103,7 @@ impl Trace {
             .filter_map(|write| write.content.as_ref());
         contents
             .find(|head| head.hash == hash)
-            .map(values)
-            .unwrap_or_default()
+            .map_or_default(values)
     }
 
     pub fn hash_of(&self, revision: i64) -> Option<&String> {

@@ -169,8 +169,7 @@ fn published(world: &World, config: &str) -> Value {
     let write = world.trace.of("Secret").rfind(|write| write.name() == name);
     write
         .and_then(|write| write.content.as_ref())
-        .map(values)
-        .unwrap_or_default()
+        .map_or_default(values)
 }
 
 /// Checks that production has these values of staging beside its own last edit.

@@ -236,7 +236,7 @@ impl<'a> End<'a> {
     ) -> Self {
         Self {
             scenario,
-            newest: (occurrences.last().map(|last| last.content)).unwrap_or_default(),
+            newest: (occurrences.last().map_or_default(|last| last.content)),
             protected: protected.last(),
             plain: plain.last(),
             is_rotation_due: sources::is_rotation_due(occurrences, protected),

@@ -319,11 +319,7 @@ pub(super) fn record(
                 replaced: before
                     .filter(|_| !inputs.was_pinned)
                     .map(|before| before.hash.clone()),
-                undone: health
-                    .pin
-                    .take()
-                    .map(|earlier| earlier.undone)
-                    .unwrap_or_default(),
+                undone: health.pin.take().map_or_default(|earlier| earlier.undone),
             };
             health.pin = spec.has_independent_source().then(|| Box::new(pin));
         }

@@ -124,7 +124,6 @@ impl<'a> Exposure<'a> {
     }
 
     /// The crashes and losses of readiness since the switch.
-    #[must_use]
     pub fn incidents(self) -> impl DoubleEndedIterator<Item = &'a Incident> {
         let all = self.pod.health.incidents.iter();
         all.filter(move |one| one.from >= self.since && !self.is_planned(one))

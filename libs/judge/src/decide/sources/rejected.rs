@@ -80,9 +80,7 @@ fn suspects(
             is_released: false,
             is_on_joint_trial: false,
             tried_with: earlier.and_then(|earlier| earlier.tried_with.clone()),
-            tried_without: earlier
-                .map(|earlier| earlier.tried_without.clone())
-                .unwrap_or_default(),
+            tried_without: earlier.map_or_default(|earlier| earlier.tried_without.clone()),
         })
     };
     changed.iter().filter_map(suspect).collect()

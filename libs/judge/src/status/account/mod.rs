@@ -313,7 +313,7 @@ pub fn without_verdict(
         pin: previous
             .filter(|_| config.spec.pin.is_some())
             .and_then(|known| known.pin.clone()),
-        history: previous.map(Account::changes).unwrap_or_default().to_vec(),
+        history: previous.map_or_default(Account::changes).to_vec(),
         ..builder.begin(None)
     };
     if let Some(inputs) = inputs {

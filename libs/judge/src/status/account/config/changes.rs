@@ -35,7 +35,7 @@ pub(super) struct Changes<'a> {
 
 impl<'a> Changes<'a> {
     pub fn continued(facts: &'a Facts<'a>) -> Self {
-        let all = facts.previous.map(Account::changes).unwrap_or_default();
+        let all = facts.previous.map_or_default(Account::changes);
         Self {
             facts,
             all: all.to_vec(),
@@ -193,8 +193,7 @@ impl<'a> Changes<'a> {
         };
         let is_undone = pin.is_some_and(|pin| !pin.holds_change);
         for (index, change) in self.all.iter_mut().enumerate() {
-            let own =
-                Some(reading).filter(|_| subject == Some(index) && reading.about != About::Pods);
+            let own = (subject == Some(index) && reading.about != About::Pods).then_some(reading);
             let outcome = match Some(index) {
                 _ if own
                     .is_some_and(|own| (own.state, own.about) == (State::Held, About::Lacking))

@@ -90,7 +90,7 @@ pub(super) fn describe(
         write.map(|write| write.tool.to_string()),
         sources.take(MAX_NAMES).collect(),
     );
-    let listed = facts.previous.map(Account::changes).unwrap_or_default();
+    let listed = facts.previous.map_or_default(Account::changes);
     note_change_cause(&mut new, described.as_ref(), listed);
     new
 }

@@ -402,7 +402,7 @@ impl<'a> Changes<'a> {
             workload,
             ..
         } = *self.facts;
-        let state = Some(reading.state).filter(|_| reading.about == About::Current);
+        let state = (reading.about == About::Current).then_some(reading.state);
         let was_tried = head.rollout_state.health.baked_code.as_ref()
             == Some(&workload.template.code)
             && before != Outcome::Waiting

@@ -119,8 +119,7 @@ impl Facts<'_> {
             pin: self.pin(),
             lacking_secrets: self
                 .without_rotated_secrets()
-                .map(|old| old.rotation.secrets.iter().cloned().collect())
-                .unwrap_or_default(),
+                .map_or_default(|old| old.rotation.secrets.iter().cloned().collect()),
             configs: self.configs.iter().map(Neighbour::describe).collect(),
             history,
             ..builder.begin(subject)

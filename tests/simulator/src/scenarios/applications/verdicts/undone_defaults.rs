@@ -26,7 +26,7 @@ fn published(world: &World, config: &str, key: &str) -> Value {
     let name = names::head_name(config);
     let write = world.trace.of("Secret").rfind(|write| write.name() == name);
     let head = write.and_then(|write| write.content.as_ref());
-    head.map(values).unwrap_or_default()[key].take()
+    head.map_or_default(values)[key].take()
 }
 
 fn production_gets(stage: &mut Stage<'_>, seconds: u64, discount: u32) -> Outcome {
