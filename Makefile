@@ -54,7 +54,7 @@ HELM_PROGRAM := hack/helm.sh >/dev/null
 # make, these tests fail or are skipped.
 FOR_FEW := for script in tests/{interop/{readers,openapi,editors,watchers,watchers/chokidar},dashboard}/build.sh \
   sdk/contract/{build,java}.sh hack/{faketime,helm3}.sh \
-  "hack/debian.sh prometheus promtool docker-registry skopeo lua5.1 uwsgi_python3" \
+  "hack/debian.sh prometheus promtool docker-registry skopeo lua5.1" \
   "tests/cluster/node.sh check"; do $$script >/dev/null; done; true
 TOGETHER := hack/together.sh
 # These packages have no tests, and what they run is built for them separately.

@@ -31,7 +31,7 @@ for program; do
       ;;
     *)
       echo "Installing for the tests: $program" >&2
-      "$here/apt.sh" install "${program/#uwsgi_/uwsgi-plugin-}" >/dev/null
+      "$here/apt.sh" install "$program" >/dev/null
       command -v "$program"
       ;;
   esac

@@ -6,7 +6,7 @@ set -euo pipefail
 what=$1 time=$2
 shift 2
 command -v go >/dev/null || {
-  echo "$what is built with Go, which is not on the PATH: install Go 1.26 or newer" >&2
+  echo "$what is built with Go, which is not on the PATH: install Go 1.27 or newer" >&2
   exit 1
 }
 log=$(mktemp)

@@ -19,7 +19,7 @@ case ${1:-} in
 esac
 if ! folder=$("$here/prebuilt.sh" helm4); then
   command -v go >/dev/null || {
-    echo "Helm is built with Go, which is not on the PATH: install Go 1.26 or newer, or set HELM to" \
+    echo "Helm is built with Go, which is not on the PATH: install Go 1.27 or newer, or set HELM to" \
       "Helm 4's program" >&2
     exit 1
   }

@@ -1,13 +1,11 @@
 #!/bin/bash
-# Runs Maven, and prints its output only if it fails. As root on Debian, it first installs Maven
-# and a JDK if they are missing.
+# Runs Maven, and prints its output only if it fails.
 #
 #   maven.sh ARGUMENT…
 set -euo pipefail
 if ! command -v mvn >/dev/null || ! command -v javac >/dev/null; then
-  echo "missing: Maven and a JDK 17 or newer (Debian: maven default-jdk-headless)" >&2
-  [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || exit 1
-  "$(dirname "$0")/apt.sh" install maven default-jdk-headless >/dev/null
+  echo "missing: Maven 3.10 and a JDK 25 or newer: put mvn and javac on the PATH" >&2
+  exit 1
 fi
 # A short run gains nothing from the optimizing compiler.
 export MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}"

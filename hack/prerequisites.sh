@@ -14,13 +14,13 @@ case " $* " in
   *" demo "*)
     [ -n "${KUBECONFIG:-}${KUBEBUILDER_ASSETS:-}" ] ||
       "$(dirname "$0")/prebuilt.sh" kubernetes >/dev/null ||
-      need go "to build the embedded control plane: install Go 1.26, or set KUBECONFIG (a cluster of
+      need go "to build the embedded control plane: install Go 1.27, or set KUBECONFIG (a cluster of
   your own) or KUBEBUILDER_ASSETS (ready-made etcd, kube-apiserver, kubectl)"
     ;;
   *" test "*)
     "$(dirname "$0")/prebuilt.sh" kubernetes >/dev/null ||
-      need go "to build the tests' control plane, node and Helm: install Go 1.26, or micromamba"
+      need go "to build the tests' control plane, node and Helm: install Go 1.27, or micromamba"
     ;;
-  *) need go "to build the tests' control plane, node and Helm: install Go 1.26" ;;
+  *) need go "to build the tests' control plane, node and Helm: install Go 1.27" ;;
 esac
 exit $missing

@@ -1,4 +1,4 @@
-<!-- The class path of checkstyle.sh. Later versions of Checkstyle need more than Java 17. -->
+<!-- The class path of checkstyle.sh. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.quorate</groupId>
@@ -8,7 +8,7 @@
     <dependency>
       <groupId>com.puppycrawl.tools</groupId>
       <artifactId>checkstyle</artifactId>
-      <version>12.3.1</version>
+      <version>14.4.0</version>
     </dependency>
   </dependencies>
 </project>

@@ -6,7 +6,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 case ${1:-} in
   build) # FOLDER, for cache.sh
     exec "$here/../maven.sh" --file "$here/checkstyle.pom.xml" \
-      org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies "-DoutputDirectory=$2"
+      org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies "-DoutputDirectory=$2"
     ;;
   check) exec java -cp "$2/*" com.puppycrawl.tools.checkstyle.Main --version ;;
 esac
@@ -14,4 +14,5 @@ esac
 key=$("$here/../cache.sh" key <"$here/checkstyle.pom.xml")
 folder=$("$here/../cache.sh" tool checkstyle "$key" "$here/checkstyle.sh")
 exec java -XX:TieredStopAtLevel=1 -Dorg.checkstyle.google.severity=error -cp "$folder/*" \
+  "-Dorg.checkstyle.google.suppressionfilter.config=$here/checkstyle.suppressions.xml" \
   com.puppycrawl.tools.checkstyle.Main -c /google_checks.xml "$@"

@@ -13,7 +13,7 @@ case ${1:-} in
   check) exec "$2/node_modules/.bin/eslint" --version ;;
 esac
 
-command -v npm >/dev/null || { echo "missing: npm, for ESLint: install Node 20.19 or newer" >&2; exit 1; }
+command -v npm >/dev/null || { echo "missing: npm, for ESLint: install Node.js 26 or newer" >&2; exit 1; }
 key=$(cat "${files[@]}" | "$here/../cache.sh" key)
 folder=$("$here/../cache.sh" tool eslint "$key" "$here/eslint.sh")
 exec "$folder/node_modules/.bin/eslint" --config "$folder/eslint.config.js" --max-warnings 0 "$@"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Installs flit_core, gunicorn and gevent from PyPI, once per machine. Prints the folder, for PYTHONPATH.
+# Installs requirements.txt from PyPI, once per machine. Prints the folder, for PYTHONPATH.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 cache=$here/../../hack/cache.sh

@@ -12,7 +12,7 @@ case ${1:-} in
     mkdir "$2/source"
     cp -r "$client"/{pom.xml,src} "$2/source"
     "$hack/maven.sh" --file "$2/source" -Dmaven.compiler.failOnWarning package \
-      org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies "-DoutputDirectory=$2"
+      org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies "-DoutputDirectory=$2"
     mkdir "$2/attached"
     mv "$2"/source/target/*-{sources,javadoc}.jar "$2/attached"
     mv "$2"/source/target/*.jar "$2"

@@ -355,10 +355,9 @@ class Nesting(unittest.IsolatedAsyncioTestCase):
         async with self.aio.lock("a"):
             self.assertEqual(await asyncio.create_task(self.ask_async()), "waits")
             self.assertEqual(await asyncio.to_thread(self.ask), "waits")
-            if sys.version_info >= (3, 12):
-                loop = asyncio.get_running_loop()
-                eager = asyncio.eager_task_factory(loop, self.ask_async())
-                self.assertEqual(await eager, "warns")
+            loop = asyncio.get_running_loop()
+            eager = asyncio.eager_task_factory(loop, self.ask_async())
+            self.assertEqual(await eager, "warns")
 
     def test_a_reused_thread_waits(self) -> None:
         with ThreadPoolExecutor(1) as pool:

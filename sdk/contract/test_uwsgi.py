@@ -3,6 +3,7 @@
 import os
 import re
 import signal
+import sys
 import tempfile
 from contextlib import closing
 from http.client import HTTPConnection
@@ -10,6 +11,7 @@ from pathlib import Path
 
 from world import DEADLINE, FOLDER, Case, Program, publish, until
 
+UWSGI = "import pyuwsgi; pyuwsgi.run()"
 APP = """
 import os, quorate, uwsgi
 def say(*words): os.write(1, f"{' '.join(map(str, words))}\\n".encode())
@@ -43,7 +45,7 @@ class Uwsgi(Case):
     def serve(self, *options: str) -> Program:
         app = Path(tempfile.mkdtemp(dir=FOLDER), "app.py")
         app.write_text(APP)
-        command = [os.environ["UWSGI"], "--processes=2", "--http-socket=127.0.0.1:0"]
+        command = [sys.executable, "-c", UWSGI, "--processes=2", "--http-socket=127.0.0.1:0"]
         server = self.start(self.pod.url, *command, f"--wsgi-file={app}", *options)
         server.expect("config")
         server.expect("spawned uWSGI worker", 2)
@@ -63,7 +65,7 @@ class Uwsgi(Case):
             ["--master", "--py-call-osafterfork"],
         ):
             with self.subTest(options):
-                server = self.serve("--enable-threads", *options)
+                server = self.serve(*options)
                 for _ in range(2):
                     good = publish()
                     server.expect(f"config {good}", 2)
@@ -78,22 +80,10 @@ class Uwsgi(Case):
                 self.published()
 
     def test_a_replaced_worker_begins_with_the_newest_revision(self) -> None:
-        server = self.serve("--master", "--enable-threads")
+        server = self.serve("--master")
         # The workers may die before they answer, which is a refusal if no other subscriber is left.
         self.drive(self.pod.url, "main", "watch", "web").expect("config")
         newest = publish()
         for pid in server.expect(f"config {newest}", 2):
             os.kill(int(pid), signal.SIGKILL)
         self.assertEqual(self.answer(server), newest)
-
-    def test_without_threads_it_warns_and_is_no_subscriber(self) -> None:
-        server = self.serve("--master")
-        self.assertIn("start it with --enable-threads", server.log.read_text())
-        for _ in range(20):
-            self.answer(server)
-        self.published()
-        self.assertTrue(self.answer(server))
-        self.assertFalse(Path(self.pod.directory, "..store.web/..subscribed").exists())
-        # The negative control.
-        self.serve("--master", "--enable-threads")
-        until(Path(self.pod.directory, "..store.web/..subscribed").exists, "a subscriber")

@@ -17,9 +17,8 @@ from contextlib import closing, suppress
 from functools import cache
 from http.client import HTTPConnection
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = Path(tempfile.mkdtemp())
 atexit.register(shutil.rmtree, FOLDER)
@@ -35,7 +34,7 @@ MANIFESTS = FOLDER / "manifests"
 needs_cluster = unittest.skipIf(IN_MEMORY, "it needs a cluster")
 
 
-def until(probe: Callable[[], T | None], what: object) -> T:
+def until[T](probe: Callable[[], T | None], what: object) -> T:
     """Returns the first true result of `probe`."""
     end = time.monotonic() + DEADLINE
     while not (result := probe()):

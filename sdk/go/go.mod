@@ -1,3 +1,3 @@
 module github.com/quorate/quorate/sdk/go
 
-go 1.22
+go 1.27.0

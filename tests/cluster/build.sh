@@ -55,7 +55,7 @@ fi
 command -v go >/dev/null || {
   cat >&2 <<'M'
 The embedded control plane is built with Go, which is not on the PATH. Either
-  - install Go 1.26 or newer, or
+  - install Go 1.27 or newer, or
   - set KUBECONFIG to the kubeconfig of a cluster of your own (for `make demo`), or
   - set KUBEBUILDER_ASSETS to a folder with ready-made etcd, kube-apiserver and kubectl.
 M

@@ -54,4 +54,6 @@ breaks:
 - step: Replace `new QuorateLockProvider(client)`
   findings:
   - "java io.quorate.client.QuorateLockProvider new(io.quorate.client.QuorateClient): is gone"
+- step: Move programs that use a client to
+  findings: ["java: now min Java 25"]
 harmless: []

@@ -13,7 +13,7 @@ PORT = 18466
 class Handler(BaseHTTPRequestHandler):
     """Notes a request, and answers with the server's status."""
 
-    server: "Application"
+    server: Application
 
     def do_GET(self) -> None:
         self.server.requests.append((self.path, self.headers["X-Gate"]))

@@ -203,7 +203,6 @@ class Controls(unittest.TestCase):
 
     def describe_java(self, texts: list[str]) -> dict[str, Facts]:
         """Gives each text a package, so that one run of the compiler is enough for all."""
-        client_java.built()  # This installs a JDK if there is none.
         files = [self.folder / f"v{index}/Api.java" for index in range(len(texts))]
         for file, text in zip(files, texts, strict=True):
             file.parent.mkdir()

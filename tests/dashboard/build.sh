@@ -17,8 +17,6 @@ case ${1:-} in
 esac
 
 missing=()
-command -v node >/dev/null || missing+=(nodejs)
-command -v npm >/dev/null || missing+=(npm)
 # Ubuntu has Chromium only as a snap, and GitHub's runners have Chrome.
 command -v chromium >/dev/null || command -v google-chrome >/dev/null ||
   missing+=(chromium fonts-inter fonts-jetbrains-mono)
@@ -27,8 +25,8 @@ if [ ${#missing[@]} != 0 ]; then
   [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || exit 1
   "$here/../../hack/apt.sh" install "${missing[@]}" >/dev/null
 fi
-if [ "$(node -p 'parseInt(process.versions.node)')" -lt 20 ]; then
-  echo "The dashboard's tests need Node 20 or newer, not $(node --version): put one first in PATH" >&2
+if ! node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)'; then
+  echo "The dashboard's tests need Node.js 26 or newer: put one first in PATH" >&2
   exit 1
 fi
 key=$(cat "$here"/{package-lock.json,no-netlink.c} | "$here/../../hack/cache.sh" key)

@@ -18,7 +18,7 @@ LIBRARIES = {
     "shop": [CLIENT, "org.springframework.boot:spring-boot-starter-security"],
     "billing": [CLIENT],
     "legacy": [CLIENT, f"{CLOUD}-starter-bootstrap"],
-    "jobs": ["net.javacrumbs.shedlock:shedlock-spring:6.3.0"],
+    "jobs": ["net.javacrumbs.shedlock:shedlock-spring:7.12.0"],
 }
 
 

@@ -10,13 +10,11 @@ import time
 from collections.abc import Callable
 from functools import cache
 from pathlib import Path
-from typing import TypeVar
 
 import jars
 import registry
 from jars import ROOT
 
-T = TypeVar("T")
 FOLDER = Path(tempfile.mkdtemp())
 atexit.register(shutil.rmtree, FOLDER)
 DEADLINE = 600
@@ -24,7 +22,7 @@ DIAGNOSIS = """kubectl get pods,dcfg -o wide; kubectl get events | tail -20
 for pod in $(kubectl get pods -o name); do kubectl logs $pod --all-containers --tail=15; done"""
 
 
-def until(probe: Callable[[], T | None], what: str) -> T:
+def until[T](probe: Callable[[], T | None], what: str) -> T:
     """Returns the first true result of `probe`."""
     end = time.monotonic() + DEADLINE
     while not (result := probe()):
@@ -40,7 +38,12 @@ def output(*command: str | Path) -> str:
 @cache
 def java_layer() -> registry.Blob:
     tree = FOLDER / "java"
-    output(ROOT / "hack/debian-tree.sh", tree, "default-jre-headless", "curl")
+    output(ROOT / "hack/debian-tree.sh", tree, "curl")
+    output(
+        "jlink",
+        "--add-modules=java.se,jdk.management,jdk.net,jdk.unsupported",
+        f"--output={tree}/java",
+    )
     (tree / "tmp").mkdir(exist_ok=True)
     (tree / "tmp").chmod(0o1777)
     return registry.layer({path.name: path for path in tree.iterdir()})
@@ -58,7 +61,7 @@ def jar(name: str, boot: str) -> Path:
 def image(name: str, boot: str) -> str:
     layers = [java_layer(), registry.layer({"app.jar": jar(name, boot)})]
     options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx256m"]
-    command = ["/usr/lib/jvm/default-java/bin/java", *options, "-jar", "/app.jar"]
+    command = ["/java/bin/java", *options, "-jar", "/app.jar"]
     return registry.push(f"{name}-{boot}", layers, Entrypoint=command, Env=["PATH=/usr/bin"])
 
 

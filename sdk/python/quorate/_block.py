@@ -2,20 +2,17 @@
 
 import threading
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from ._errors import Lost
 from ._grant import Grant
 from ._interrupt import SHIELDED, Scope
 from ._tie import Tie
 
-G_co = TypeVar("G_co", bound=Grant, covariant=True)
 
-
-class Block(Generic[G_co]):
+class Block[G: Grant]:
     """Acquires a grant, renews it during the block, and gives it back."""
 
-    def __init__(self, acquire: Callable[[], G_co], interrupt: bool) -> None:
+    def __init__(self, acquire: Callable[[], G], interrupt: bool) -> None:
         self._acquire, self._interrupts = acquire, interrupt
         self._used = threading.Lock()
         self._scope = Scope(lambda: not self._grant.held)
@@ -26,7 +23,7 @@ class Block(Generic[G_co]):
         """Whether the block is to be interrupted, and no signal can do that."""
         return self._interrupts and not self._scope.is_open
 
-    def __enter__(self) -> G_co:
+    def __enter__(self) -> G:
         if not self._used.acquire(blocking=False):
             raise RuntimeError("call client.lock() anew for each with statement")
         self._grant = self._acquire()

@@ -2,10 +2,7 @@
 
 import inspect
 from collections.abc import Callable
-from typing import TypeVar
 
-A = TypeVar("A")
-T = TypeVar("T")
 ADVICE = "quorate.Client cannot run a coroutine: use quorate.aio.Client"
 
 
@@ -15,7 +12,7 @@ def require_plain(callback: object) -> None:
         raise TypeError(ADVICE)
 
 
-def call_plain(callback: Callable[[A], T], argument: A) -> T:
+def call_plain[A, T](callback: Callable[[A], T], argument: A) -> T:
     """Calls a function, and rejects a coroutine as its result."""
     result = callback(argument)
     if inspect.iscoroutine(result):

@@ -147,8 +147,7 @@ class Subscriber:
     def _connect(self) -> HTTPResponse:
         self._id = uuid4().hex
         query = urlencode({"config": self.seen.name, "subscriber": self._id})
-        # A program that cannot follow must not pass for one that has reloaded.
-        path = path_of("events") + ("" if _uwsgi.lacks_threads() else f"?{query}")
+        path = f"{path_of('events')}?{query}"
         request = Request("GET", path, limit=LONGEST_SILENCE, stop=self.stop)
         # Each stream begins with an event for every config, so no change is missed.
         lines = self._lines = self._stream.enter_context(self._sidecar.open(request))
@@ -182,8 +181,6 @@ class Watch:
         self.current = read(sidecar, name, Event())
         self._subscriber = subscriber = Subscriber(sidecar, self.current, None)
         self._pid, is_deferred = 0, _uwsgi.will_fork()
-        if _uwsgi.lacks_threads():
-            log.warning(_uwsgi.NO_THREADS, name)
         try:
             if not is_deferred:
                 subscriber.begin()
@@ -205,7 +202,7 @@ class Watch:
         _watches.discard(self)
         self._subscriber.leave()
 
-    def __enter__(self) -> "Watch":
+    def __enter__(self) -> Watch:
         return self
 
     def __exit__(self, *_: object) -> None:

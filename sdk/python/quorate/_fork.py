@@ -6,7 +6,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from weakref import WeakSet
 
-_private: "WeakSet[socket.socket]" = WeakSet()
+_private: WeakSet[socket.socket] = WeakSet()
 
 
 def at_fork(**hooks: Callable[[], object]) -> None:

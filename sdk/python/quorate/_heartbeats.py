@@ -35,7 +35,7 @@ class Heartbeats:
             try:
                 self._link.settimeout(PATIENCE if total >= BACKLOG else 0)
                 received = self._link.recv(16 * BACKLOG)
-            except (BlockingIOError, TimeoutError):
+            except BlockingIOError, TimeoutError:
                 return
             except OSError:
                 received = b""

@@ -13,13 +13,12 @@ from http import HTTPStatus
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 from threading import Event
 from time import monotonic
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote, urlsplit
 
 from ._errors import Error, Stopped, Unavailable, Uncertain, of_problem
 from ._fork import private
 
-T = TypeVar("T")
 log = logging.getLogger("quorate")
 
 DEFAULT_ADDRESS = "unix:/etc/quorate/.api.sock"
@@ -211,7 +210,7 @@ class Backoff:
             raise Stopped
 
 
-def retry(
+def retry[T](
     attempt: Callable[[], T],
     *,
     idempotent: bool,

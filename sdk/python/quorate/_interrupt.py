@@ -17,7 +17,7 @@ SIGNAL: int = getattr(signal, "SIGURG", 0)
 # interrupted, and with `True` neither is what they call. The signal comes again.
 SHIELDED: dict[CodeType, bool] = {}
 # The main thread's scopes, outermost first.
-_open: list["Scope"] = []
+_open: list[Scope] = []
 at_fork(after_in_child=_open.clear)
 
 

@@ -21,11 +21,17 @@ from ._http import log
 from ._lock import Claim, Lock
 
 ENTER = ("__enter__", "__aenter__")
-# The instructions that begin a `with` statement before Python 3.14, which has LOAD_SPECIAL instead.
-# With instructions that are not known here, no lock counts as the caller's own.
-BEGINS_WITH = ("SETUP_WITH", "BEFORE_WITH", "BEFORE_ASYNC_WITH")
-# The instructions that follow them, to call the method and await its result.
-CALLS = ("CALL", "GET_AWAITABLE", "LOAD_CONST", "EXTENDED_ARG", "SEND", "YIELD_FROM", "YIELD_VALUE")
+# The instructions that follow LOAD_SPECIAL in a `with` statement, to call the method and await its
+# result. With instructions that are not known here, no lock counts as the caller's own.
+CALLS = (
+    "CALL",
+    "GET_AWAITABLE",
+    "PUSH_NULL",
+    "LOAD_COMMON_CONSTANT",
+    "SEND",
+    "YIELD_VALUE",
+    "EXTENDED_ARG",
+)
 MAY_BE_ENDLESS = (
     "lock %s: waiting without a limit, although this thread or task has taken the lock and it is "
     "still held: locks are not reentrant, so another thread or task must release it"
@@ -62,7 +68,7 @@ def _is_with(code: CodeType, offset: int) -> bool:
         if step.opname == "LOAD_SPECIAL":
             is_with = step.argrepr in ENTER
         elif step.opname not in CALLS:
-            is_with = step.opname in BEGINS_WITH
+            is_with = False
     return is_with
 
 

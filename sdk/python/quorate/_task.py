@@ -5,18 +5,14 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from inspect import isawaitable
 from threading import Event, Thread
-from typing import Generic, TypeVar
 
 from ._grant import Grant
 from ._lock import Claim, Lock
 from ._nesting import Nested
 from ._tie import Tie
 
-T = TypeVar("T")
-G = TypeVar("G", bound=Grant)
 
-
-async def in_pool(call: Callable[[Event], T]) -> T:
+async def in_pool[T](call: Callable[[Event], T]) -> T:
     """Runs a short operation in the loop's executor. A cancellation ends its retries."""
     stop = Event()
     try:
@@ -25,7 +21,7 @@ async def in_pool(call: Callable[[Event], T]) -> T:
         stop.set()
 
 
-async def in_thread(call: Callable[[Event], T], undo: Callable[[T], None] | None = None) -> T:
+async def in_thread[T](call: Callable[[Event], T], undo: Callable[[T], None] | None = None) -> T:
     """Runs a wait in its own thread, since waiters would fill an executor and block the holder.
 
     `undo` gets a result that arrives in spite of a cancellation.
@@ -57,7 +53,7 @@ def _release(grant: Grant) -> None:
     grant._release()
 
 
-class TaskBlock(Generic[G]):
+class TaskBlock[G: Grant]:
     """An `async with` block under a grant. A loss cancels the block, as `asyncio.timeout` does."""
 
     def __init__(self, acquire: Callable[[Event], G]) -> None:
@@ -90,9 +86,7 @@ class TaskBlock(Generic[G]):
         if grant is None or grant._is_inherited:
             self._tie.close(False)
             return
-        is_own = self._has_cancelled
-        if hasattr(self._task, "uncancel"):  # since Python 3.11
-            is_own = is_own and self._task.uncancel() == 0
+        is_own = self._has_cancelled and self._task.uncancel() == 0
         is_own = is_own and isinstance(error, asyncio.CancelledError)
         loss = grant._finish()
         self._tie.close(loss is not None)

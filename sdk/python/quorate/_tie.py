@@ -14,7 +14,7 @@ from ._http import log
 from ._interrupt import Scope
 
 RELEASED = b"r"
-_ties: list["Tie"] = []
+_ties: list[Tie] = []
 # The ties of the thread that is forking.
 _forking = threading.local()
 

@@ -1,4 +1,4 @@
-"""uWSGI forks its workers without telling Python, and its threads may not run."""
+"""uWSGI forks its workers without telling Python."""
 
 import os
 import sys
@@ -6,11 +6,6 @@ from collections.abc import Callable
 from functools import cache
 from types import ModuleType
 from typing import Any
-
-NO_THREADS = (
-    "config %s is not followed reliably, and counts as no reload, because uWSGI runs no threads "
-    "between requests: start it with --enable-threads"
-)
 
 
 def _server() -> Any:
@@ -28,12 +23,6 @@ def will_fork() -> bool:
         return False
     master = server.masterpid()
     return bool(os.getpid() == master if master else server.worker_id() == 0)
-
-
-def lacks_threads() -> bool:
-    """Whether an idle worker keeps the interpreter's lock."""
-    server = _server()
-    return bool(server) and not getattr(server, "has_threads", True)
 
 
 @cache

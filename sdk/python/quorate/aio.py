@@ -7,7 +7,6 @@ from functools import partial
 from inspect import isawaitable
 from threading import Lock as Mutex
 from threading import Thread
-from typing import TypeVar
 
 from . import _counter, _queue
 from ._config import Config, Subscriber, read, read_next
@@ -17,7 +16,6 @@ from ._lock import DEFAULT_TTL, Claim, Lock, wait_of
 from ._task import LockBlock, TaskBlock, in_pool, in_thread
 
 __all__ = ["Client", "Counter", "Queue"]
-T = TypeVar("T")
 
 
 class Counter:
@@ -156,7 +154,7 @@ class Client:
         # After a cancellation, a thread may still be using the stream.
         in_use = Mutex()
 
-        def use(step: Callable[[], T]) -> Awaitable[T]:
+        def use[T](step: Callable[[], T]) -> Awaitable[T]:
             def alone(_: object) -> T:
                 with in_use:
                     return step()

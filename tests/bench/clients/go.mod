@@ -1,6 +1,6 @@
 module timed
 
-go 1.22
+go 1.27.0
 
 require github.com/quorate/quorate/sdk/go v0.0.0
 

@@ -1,6 +1,6 @@
 module quorate.io/tests/interop/elect
 
-go 1.26.0
+go 1.27.0
 
 require (
 	golang.org/x/sys v0.47.0

@@ -9,8 +9,6 @@ use quorate_harness::{
 };
 use tokio::process::Command;
 
-use super::has;
-
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_and_examples_keep_their_contract() {
     let modules = [
@@ -34,10 +32,6 @@ async fn holders_stop_before_their_successors_begin() {
 }
 
 async fn passes_in_a_cluster(modules: &[&str], api_servers: usize) {
-    if !has("node") || !has("javac") {
-        // This installs both.
-        tools::built("tests/interop/readers/build.sh", &[]).unwrap();
-    }
     let options = Options {
         api_servers,
         ..Options::default()
@@ -59,7 +53,6 @@ async fn passes_in_a_cluster(modules: &[&str], api_servers: usize) {
             "PYTHONPATH",
             join_paths([root().join("sdk/python"), packages]).unwrap(),
         )
-        .env("UWSGI", tools::debian("uwsgi_python3").unwrap())
         .env("KUBECTL", cluster.kubectl_path())
         .env("KUBECONFIG", kubeconfig)
         .env("SIDECAR", programs::path_of("quorate-sidecar").unwrap());

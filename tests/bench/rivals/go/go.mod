@@ -1,6 +1,6 @@
 module quorate.io/bench/rivals
 
-go 1.26.8
+go 1.27.0
 
 tool (
 	github.com/hashicorp/consul-template

@@ -1,6 +1,6 @@
 module quorate.io/tests/interop/watchers/viper
 
-go 1.26
+go 1.27.0
 
 require (
 	github.com/fsnotify/fsnotify v1.10.1
