@@ -58,7 +58,7 @@ spec:
       serviceAccountName: orders
       containers:
       - name: app
-        image: python:3.13-alpine
+        image: python:3.15-alpine
         command: [python3, -u, /app/app.py]
         env: [{name: PYTHONPATH, value: /libraries}]
         readinessProbe:

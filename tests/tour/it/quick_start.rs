@@ -111,7 +111,7 @@ async fn the_tutorial_builds_a_service() {
     if !Path::new("/usr/bin/apt-get").exists() {
         return node::skip("the tutorial's image is made of Debian's packages");
     }
-    site::add_image(&cluster, "python:3.13-alpine", "python", &[]);
+    site::add_image(&cluster, "python:3.15-alpine", "python", &[]);
     let shell = shell(&cluster, "tutorial");
     follow(&cluster, &shell, &site::page("docs/get-started.md"), 8);
     the_old_password_fails_and_the_lead_passes_on(&shell).await;

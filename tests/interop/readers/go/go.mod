@@ -4,8 +4,8 @@ go 1.27.0
 
 require (
 	github.com/BurntSushi/toml v1.6.0
-	github.com/compose-spec/compose-go/v2 v2.16.2
-	github.com/docker/cli v29.10.1+incompatible
+	github.com/compose-spec/compose-go/v2 v2.18.0
+	github.com/docker/cli v29.10.2+incompatible
 	gopkg.in/ini.v1 v1.68.0
 	gopkg.in/yaml.v2 v2.4.0
 	gopkg.in/yaml.v3 v3.0.1
