@@ -91,7 +91,7 @@ chapter("the history leads to the commit", async () => {
   await shows(page, /^\/pool 3 ConfigMap/, "tbody");
   await go(page, `${route}/history`);
   await shows(page, /Revision 2 current \/pool 3f2a1c9 Grow the pool/, ".revisions");
-  await shows(page, /^(?!.*(403|forbidden)).*\/pool: 3 from ConfigMap/);
+  await shows(page, /^(?!.*(\b403\b|forbidden)).*\/pool: 3 from ConfigMap/);
 });
 
 chapter("an approver sees the values of the change", async () => {

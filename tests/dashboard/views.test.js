@@ -118,6 +118,8 @@ chapter("the keyboard cancels and confirms", async () => {
   assert(!(await shop.config("checkout")).metadata.annotations["quorate.io/paused"]);
   await page.keyboard.press("Enter");
   await shows(page, /^Cancel$/, ":focus");
+  // The dialog takes no confirmation before it shows the preview.
+  await shows(page, /^No file changes/, ".preview");
   for (const key of ["Tab", "Enter"]) await page.keyboard.press(key);
   await state(/^Rollout paused$/);
   await shows(page, /kubectl quorate resume checkout/, fact("Next"));
