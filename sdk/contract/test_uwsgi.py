@@ -62,7 +62,7 @@ class Uwsgi(Case):
             ["--master"],
             [],
             ["--master", "--lazy-apps"],
-            ["--master", "--py-call-osafterfork"],
+            ["--master", "--py-call-uwsgi-fork-hooks"],
         ):
             with self.subTest(options):
                 server = self.serve(*options)
