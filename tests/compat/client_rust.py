@@ -33,7 +33,8 @@ def libraries(messages: Path) -> list[str]:
     unstable = os.environ | {"RUSTC_BOOTSTRAP": "1"}
     linked = subprocess.check_output(["rustc", "-Zls=root", own], env=unstable, text=True).split()
     used = [file for file in built if file == own or file.stem.removeprefix("lib") in linked]
-    return [f"-Ldependency={own.parent}", *(f"--extern={built[file]}={file}" for file in used)]
+    folders = [f"-Ldependency={file.parent}" for file in built]
+    return [*folders, *(f"--extern={built[file]}={file}" for file in used)]
 
 
 def complaints(tool: list[str], code: str, options: list[str]) -> str:

@@ -65,7 +65,7 @@ pub fn all() -> Vec<Costly> {
         let [a, b, c] = [item, "*a", "*b"].map(|item| vec![item; times].join(","));
         ("v.yaml", format!("a: &a [{a}]\nb: &b [{b}]\nc: [{c}]\n"))
     };
-    let mut levels = vec![json!({"type": "object"})];
+    let mut levels = vec![json!({"type": "string"})];
     levels.extend(
         (0..14).map(|n| json!({"allOf": vec![json!({"$ref": format!("#/examples/{n}")}); 8]})),
     );
