@@ -56,4 +56,5 @@ breaks:
   - "java io.quorate.client.QuorateLockProvider new(io.quorate.client.QuorateClient): is gone"
 - step: Move programs that use a client to
   findings: ["java: now min Java 25"]
+  pages: [{page: docs/examples/tutorial/service.yaml, old: "python:3.13", new: "python:3.15"}]
 harmless: []

@@ -77,7 +77,7 @@ async fn the_readme_and_the_tutorial_still_work() {
     // cluster.
     let cluster = site::empty().await;
     site::install(&cluster).await;
-    site::add_image(&cluster, "python:3.13-alpine", "python", &[]);
+    site::add_image(&cluster, "python:3.15-alpine", "python", &[]);
     let pages = unpack(&cluster);
     thread::scope(|scope| {
         scope.spawn(|| follow(&cluster, &pages, "README.md", "readme"));
