@@ -14,7 +14,7 @@ use super::{
     rules::{PodView, count, is_pause, span, virtual_time},
     steps::{SILENCE, ends},
 };
-use crate::trace::Trace;
+use crate::{node, trace::Trace};
 
 pub const CHECKS: &[Check<Trace>] = &[
     ("rollback-has-cause", rollback_has_cause),
@@ -99,9 +99,15 @@ fn head_has_failed(trace: &Trace, write: &Transition<'_>) -> bool {
     let rejected = count(&pods, |pod| pod.may_say("Rejected", revision));
     let reporting = count(&trace.pods_before(write), PodView::surely_reports);
     let do_rejections_count = rules.is("Immediate") || rules.is("Canary") && baking_since.is_some();
+    // Every config has the health gate, which waits for a pod that has lost its readiness.
+    let has_unready_pod = trace.of("Pod").any(|pod| {
+        let is_meanwhile = (published..=write.at).contains(&pod.at);
+        is_meanwhile && !pod.after.is_null() && !node::is_ready(&pod.after)
+    });
+    let may_gate_wait = has_unready_pod || !rules.0["gates"].is_null();
     let is_gate_late = baking_since.is_some_and(|since| {
         let end = virtual_time(since) + span(&rules.0["bakeTime"]) + rules.deadline();
-        !rules.0["gates"].is_null() && (trace.has_wrong_clocks || write.at >= end)
+        may_gate_wait && (trace.has_wrong_clocks || write.at >= end)
     });
     write.before.restored.is_none()
         && (do_rejections_count && rejected > rules.tolerated(reporting) || is_gate_late)

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use quorate_crds::{head::Head, names};
+use quorate_crds::{RolledBack, head::Head, names};
 use quorate_testing::{
     history::{annotation, meta},
     require,
@@ -122,7 +122,7 @@ pub fn is_reconciled(world: &World) -> Result<(), String> {
         state.rollout.is_none() && (state.baking_since.is_none() || may_bake),
         "a rollout goes on: {status}"
     );
-    let rolled_back = state.rolled_back.as_ref().map(|last| {
+    let values_of = |last: &RolledBack| {
         let contents = (world.trace.writes.iter()).filter_map(|write| write.content.as_ref());
         let tried = contents.rev().find(|tried| tried.revision == last.revision);
         let mut rejected = tried.map_or_else(|| world.trace.values(&last.hash), values);
@@ -131,7 +131,12 @@ pub fn is_reconciled(world: &World) -> Result<(), String> {
             rejected["password"] = desired["password"].clone();
         }
         rejected
-    });
+    };
+    let rolled_back = state.rolled_back.as_ref().map(values_of);
+    // After the rollback of an edit, its password is tried alone, and can be rolled back too.
+    let mut earlier = state.health.rejected_parts.iter();
+    let are_both_rejected = earlier.any(|edit| values_of(&edit.rollback) == desired)
+        && (rolled_back.as_ref()).is_some_and(|last| last["password"] == desired["password"]);
     let restart = &status["restarts"][0];
     let pinned = restart["pinned"]
         .as_i64()
@@ -150,7 +155,7 @@ pub fn is_reconciled(world: &World) -> Result<(), String> {
         // `RolledBack` does not stand over pods that a person has sent back to the rejected
         // content.
         () if rolled_back.as_ref() == Some(&desired) && is_held_on_it => &["Failed"],
-        () if rolled_back.as_ref() == Some(&desired) => &["RolledBack"],
+        () if rolled_back.as_ref() == Some(&desired) || are_both_rejected => &["RolledBack"],
         () => return Err(format!("{published} is published, not {desired}: {status}")),
     };
     let is_shown =
