@@ -14,7 +14,7 @@ use std::{
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
-use kube::{Api, api::ListParams};
+use kube::{Api, Client, api::ListParams};
 use quorate_client::{ApiError, Raw, error_chain, list};
 use quorate_coordination::{
     KubeNamespace, Lock, LockError, LockState, Session, Version,
@@ -52,9 +52,10 @@ pub(super) struct Cleanup {
 }
 
 impl Cleanup {
-    pub(super) fn new(operator: &Arc<Operator>, session: &Session) -> Self {
+    pub(super) fn new(client: &Client, operator: &Arc<Operator>, session: &Session) -> Self {
         Self {
             cleaner: Cleaner {
+                client: client.clone(),
                 operator: Arc::clone(operator),
                 session: session.clone(),
             },
@@ -126,6 +127,8 @@ enum CleanupError {
 
 #[derive(Clone)]
 struct Cleaner {
+    /// Unlike the operator's own client, it also writes in a standby.
+    client: Client,
     operator: Arc<Operator>,
     session: Session,
 }
@@ -153,7 +156,7 @@ impl Cleaner {
     }
 
     async fn batch(&self, namespace: &str, up_to: u64) -> Result<Left, CleanupError> {
-        let leases: Api<Lease> = Api::namespaced(self.operator.client.clone(), namespace);
+        let leases: Api<Lease> = Api::namespaced(self.client.clone(), namespace);
         let (mut chores, mut left) = (Vec::new(), Left::Nothing);
         let locks = ListParams::default().labels(names::LOCK_GRANTED);
         let listing = list(&leases, &locks, |raw| {
@@ -191,7 +194,7 @@ impl Cleaner {
         chore: Chore,
         up_to: u64,
     ) -> Result<bool, CleanupError> {
-        let client = self.operator.client.clone();
+        let client = self.client.clone();
         match chore {
             Chore::Delete(lease) => {
                 let (name, params) = (lease.name(), lease.deletion());

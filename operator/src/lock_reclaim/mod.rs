@@ -105,7 +105,7 @@ pub async fn run(client: &Client, operator: &Arc<Operator>) {
     let mut reclaimer = LeaseReclaimer {
         client: client.clone(),
         operator,
-        cleanup: Cleanup::new(operator, &session),
+        cleanup: Cleanup::new(client, operator, &session),
         session,
         allowance: Allowance::default(),
         overflow: Overflow::default(),

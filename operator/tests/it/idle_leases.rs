@@ -10,6 +10,7 @@ use quorate_coordination::{
     lock::{DEFAULT_TTL, DELETE_WHEN_IDLE, MinHold},
 };
 use quorate_crds::names;
+use quorate_operator::controller::{Settings, leader::Election};
 use quorate_testing::api_server::{ApiServer, Fault};
 use serde_json::{Value, json};
 
@@ -187,4 +188,27 @@ async fn only_locks_in_use_exhaust_the_budget() {
             () = scenario => {}
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_standby_deletes_idle_leases_too() {
+    let shop = shop();
+    let leader = lock(&shop, "leader").try_acquire(Mode::Exclusive).await;
+    use_once(&lock(&shop, "idle")).await;
+    let election = Election {
+        namespace: "shop".into(),
+        lease: "leader".into(),
+        ttl: DEFAULT_TTL,
+        identity: "standby".into(),
+        process: None,
+        signs: false,
+    };
+    let settings = Settings {
+        election: Some(election),
+        ..vec!["shop".to_owned()].into()
+    };
+    let _operator = shop.operator_with(settings).await;
+    pass(LONGEST_STAY).await;
+    assert!(lease(&shop, "idle").is_none());
+    assert!(!leader.unwrap().valid_for().is_zero());
 }
