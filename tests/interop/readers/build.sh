@@ -46,22 +46,12 @@ case ${1:-} in
     ;;
 esac
 
-missing=()
-need() { # COMMAND PACKAGE: as Debian has it
-  command -v "$1" >/dev/null || missing+=("$2")
-}
-need python3 python3-pip
-need node nodejs
-need npm npm
-need javac default-jdk-headless
-need mvn maven
-need jq jq
-need go golang
-if [ ${#missing[@]} != 0 ]; then
-  echo "Missing for the readers of files (names as in Debian): ${missing[*]}" >&2
-  [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || exit 1
-  quiet "$here/../../../hack/apt.sh" install "${missing[@]}"
-fi
+for program in python3 node npm javac mvn go; do
+  command -v $program >/dev/null && continue
+  echo "The readers of files need $program: docs/development/building.md has its version" >&2
+  exit 1
+done
+"$here/../../../hack/debian.sh" jq >/dev/null
 key=$({
   find "$here" -type f | LC_ALL=C sort | xargs cat
   python3 --version

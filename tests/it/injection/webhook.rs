@@ -329,7 +329,9 @@ async fn no_pod_fails_while_certificates_rotate() {
     // An upgrade keeps both, and a new replica serves the new certificate.
     drop(called);
     helm(&cluster, "upgrade", &["--reuse-values"]);
-    assert_eq!(rotated, (certificates(&cluster), bundle(&cluster)));
+    // A failed `assert_eq!` would print the private keys.
+    let are_kept = rotated == (certificates(&cluster), bundle(&cluster));
+    assert!(are_kept);
     let _called = replica(&cluster, true).await;
     probe(&cluster).await.unwrap();
 

@@ -29,5 +29,9 @@ case ${1:-} in
     ;;
 esac
 
+if ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 15))'; then
+  echo "The tutorial's test needs Python 3.15 or newer: put its python3 first in PATH" >&2
+  exit 1
+fi
 key=$({ cat "$0" /etc/os-release; python3 --version; uname -m; } | "$hack/cache.sh" key)
 "$hack/cache.sh" tool python-image "$key" "$here/python.sh"
