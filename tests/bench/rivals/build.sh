@@ -50,7 +50,7 @@ install() { # prints the version
       cp zookeeper/pom.xml "$out"
       mvn --quiet --batch-mode --file "$out/pom.xml" dependency:copy-dependencies "-DoutputDirectory=$out" >&2
       javac -cp "$out/*" -d "$out" zookeeper/Clients.java
-      echo "3.9.4, Curator 5.9.0" ;;
+      echo "3.9.6, Curator 5.9.0" ;;
     k8s-sidecar)
       # It is released only as an image, so this takes the source of the release.
       git clone --quiet --no-checkout "${K8S_SIDECAR_GIT:-https://github.com/kiwigrid/k8s-sidecar}" "$out/source"
