@@ -39,6 +39,10 @@ const REASONS: [Reason; 6] = [
 pub(super) const DELIVERY: &str = "give the config spec.restart or the pods a reload hook, or annotate them \
     with quorate.io/watches-files: \"true\" if they watch their files";
 
+/// The same for a container that neither a hook nor a watch can tell of a change.
+const DELIVERY_BY_RESTART: &str =
+    "give the config spec.restart, because a mount with subPath changes only with a restart";
+
 /// The pods that are unhealthy now.
 pub(super) struct Troubles {
     /// A reason and a description for each pod, gravest first.
@@ -49,6 +53,8 @@ pub(super) struct Troubles {
     pub without_output: Option<String>,
     /// The command that sends pods back to the published revision.
     retry: String,
+    /// How changes can reach the containers that started on older content.
+    delivery: &'static str,
 }
 
 impl Troubles {
@@ -122,8 +128,18 @@ impl Troubles {
                     && health.outdated.is_empty()
                     && health.start.oldest_run >= Some(one.since)
             });
+        let is_out_of_reach = |pod: &Pod| {
+            let mut readers = pod.health.readers.iter().flat_map(|readers| &readers.all);
+            readers.any(|of| !of.sees_changes && pod.health.outdated.contains(&of.container))
+        };
+        let needs_restarts = inputs.pods.taking_part().any(is_out_of_reach);
         Self {
             all,
+            delivery: if needs_restarts {
+                DELIVERY_BY_RESTART
+            } else {
+                DELIVERY
+            },
             has_started,
             without_output,
             retry: inputs.command("retry"),
@@ -143,13 +159,14 @@ impl Troubles {
     /// The reason and the message of the condition, if there is one.
     pub fn condition(&self) -> Option<(Reason, String)> {
         let (reason, mut message) = self.gravest()?;
+        let delivery = self.delivery;
         message += &match reason {
             Reason::RestartNeeded if self.has_started => {
-                format!(": restart these pods now. For later changes, {DELIVERY}")
+                format!(": restart these pods now. For later changes, {delivery}")
             }
             Reason::RestartNeeded => format!(
                 ", so the change is untried, and a new pod may fail on it. To have changes tried, \
-                 {DELIVERY}"
+                 {delivery}"
             ),
             Reason::FellBack => format!(
                 ": correct the change, or send the pods back to it with {}",

@@ -47,13 +47,10 @@ pub(in crate::observe) fn read(
 ) -> Option<Box<Readers>> {
     let annotations = metadata.annotations.as_ref()?;
     // The next pod of a Job starts with the next files.
-    if annotations
-        .get(WATCHES_FILES)
-        .is_some_and(|it| it == "true")
-        || spec
-            .restart_policy
-            .as_ref()
-            .is_some_and(|it| it != "Always")
+    if spec
+        .restart_policy
+        .as_ref()
+        .is_some_and(|it| it != "Always")
     {
         return None;
     }
@@ -62,12 +59,12 @@ pub(in crate::observe) fn read(
         let Some(config) = key.strip_prefix(VOLUME) else {
             continue;
         };
-        let has_hook = has_hook(annotations, config);
+        let is_told = is_told(metadata, config);
         let is_replaced = |mount: &&Mount| volumes.split(',').any(|name| name.trim() == mount.name);
         for container in spec.containers.iter().chain(&spec.init_containers) {
             let mounts = || container.volume_mounts.iter().filter(is_replaced);
             let sees_changes = mounts().all(|mount| mount.sub_path == "files");
-            let needs_restart = mounts().next().is_some() && !(has_hook && sees_changes);
+            let needs_restart = mounts().next().is_some() && !(is_told && sees_changes);
             if needs_restart && !container.name.starts_with(INJECTED) {
                 all.extend(reader(config, container, status, sees_changes));
             }

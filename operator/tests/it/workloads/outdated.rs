@@ -112,7 +112,8 @@ async fn pods_that_learn_of_changes_are_not_named() {
             "absent",
         ),
         (hook, json!("db -> HUP:db\n"), None, NAMED),
-        (hook, json!("HUP:app"), Some(file), NAMED),
+        (hook, json!("HUP:app"), Some(file.clone()), NAMED),
+        ("quorate.io/watches-files", json!("true"), Some(file), NAMED),
     ] {
         let (shop, (mut annotations, whole)) = (Shop::new(), replaced());
         annotations[key] = value;
@@ -120,10 +121,13 @@ async fn pods_that_learn_of_changes_are_not_named() {
             .as_object_mut()
             .unwrap()
             .retain(|_, value| !value.is_null());
+        let has_sub_path = mount.is_some();
         start(&shop, &annotations, &mount.unwrap_or(whole), ago(60));
         let _operator = shop.operator().await;
         switch(&shop).await;
         shop.shows("PodsHealthy", expected);
+        let conditions = shop.status("web")["conditions"].to_string();
+        assert_eq!(conditions.contains("subPath"), has_sub_path, "{conditions}");
     }
 }
 
