@@ -59,6 +59,9 @@ pub struct HealthState {
     /// How the containers ended before the last change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub usual_exits: Vec<UsualExit>,
+    /// The seconds for which they had run then, unless they are known to end after their work.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub steady_seconds: Option<i64>,
     /// The digests of the gates that its pods have ever passed.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub passed_gates: BTreeSet<String>,

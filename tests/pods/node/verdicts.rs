@@ -1,5 +1,7 @@
 //! What ends the damage of a change that new files cannot undo, or that only a new process meets.
 
+use std::time::Duration;
+
 use quorate_harness::{Cluster, installation::pod, test_env::condition};
 use serde_json::{Value, json};
 
@@ -103,6 +105,25 @@ async fn a_pod_that_stays_broken_after_a_rollback_is_replaced() {
     let kept = |pods: &[_]| pods.iter().filter(|pod| before.contains(pod)).count();
     let after = app.until(&cluster, "a new pod", |pods| kept(pods) < REPLICAS);
     assert_eq!(kept(&after.await), REPLICAS - 1);
+    app.until_all_have(&cluster, "one").await;
+    app.close(&cluster);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "`make soak` runs it, since the pods must first run for a minute; the judge's tests cover the rule"]
+async fn a_loop_of_exits_with_code_0_is_rolled_back() {
+    let Some(cluster) = cluster().await else {
+        return;
+    };
+    let rollout = "strategy: Canary";
+    let script = format!("touch /tmp/ready; until grep brief {FILE}; do sleep 1; done; sleep 12");
+    let app = start(&cluster, rollout, &script).await;
+    // The rule compares runs, so the first one must be several times as long as the later ones.
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    app.apply(&cluster, &config("brief", rollout));
+    let is_rolled_back = |status: &Value| status["phase"] == "RolledBack";
+    let status = app.status(&cluster, "the rollback", is_rolled_back).await;
+    assert!(status.to_string().contains("exit code 0"), "{status}");
     app.until_all_have(&cluster, "one").await;
     app.close(&cluster);
 }

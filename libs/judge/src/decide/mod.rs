@@ -49,7 +49,7 @@ pub fn interpret(inputs: &mut RolloutInputs, spec: &DistributedConfigSpec, head:
     let rollout = rollout_of(spec);
     inputs.defaults = Defaults::of(spec, head);
     if let Some(head) = head {
-        pods::usual_exits::excuse(inputs, &rollout, head);
+        pods::usual_exits::classify(inputs, &rollout, head);
     }
     parts::assign(inputs, &rollout, head);
     pods::unseen::note_missed_readiness(inputs);

@@ -57,7 +57,7 @@ pub fn update(rollout: &Rollout, before: Option<&Head>, head: &mut Head, inputs:
         health.interrupted = interrupted(active, health.interrupted.take());
     }
     if let Some(before) = before.filter(|_| begins_trial) {
-        health.usual_exits = usual_exits::before_change(before, inputs);
+        (health.usual_exits, health.steady_seconds) = usual_exits::before_change(before, inputs);
     }
     if begins_trial || before.is_none() {
         health.judged_from.get_or_insert(newest);

@@ -47,6 +47,24 @@ fn an_exit_that_the_old_pods_had_too_is_no_crash() {
 }
 
 #[test]
+fn a_new_loop_of_exits_with_code_0_is_a_crash() {
+    let outcome = |old, new| {
+        let mut shop = Shop::new(Surge, 1)
+            .by_a_tool()
+            .at_first()
+            .with(&[("old:copies", old)]);
+        shop.sources = "new";
+        let shop = shop.step().after(130);
+        shop.with(&[OLD, ("new", new)]).step().content()
+    };
+    assert_eq!(outcome(Serving(3600), Doing::RestingAgain), "old");
+    assert_eq!(outcome(Serving(3600), Resting), "new");
+    // The old pods are workers, or too young to show that they are not.
+    assert_eq!(outcome(Resting, Doing::RestingAgain), "new");
+    assert_eq!(outcome(Serving(200), Doing::RestingAgain), "new");
+}
+
+#[test]
 fn new_content_must_pass_what_its_pod_spec_has_failed() {
     let again = |shop: Shop, old, seconds| {
         let shop = shop.after(60).with(&[OLD, OLD]).rotated().stamped();

@@ -41,6 +41,8 @@ pub enum Doing {
     FailedRestarts,
     /// It has worked for a minute, and ended with code 0.
     Resting,
+    /// It has done so twice.
+    RestingAgain,
     /// Kubelet has been unable to create its container since then.
     Uncreatable(i64),
     /// It has no node.
@@ -490,6 +492,10 @@ fn health(doing: Doing, now: i64) -> PodHealth {
             true,
             vec![end(60, ExitCause::Finished), loss(now - 3, None)],
         ),
+        Doing::RestingAgain => {
+            let work = || end(60, ExitCause::Finished);
+            (now - 63, true, vec![work(), work(), loss(now - 3, None)])
+        }
         Doing::FailedRestarts => {
             let (work, start) = (end(60, ExitCause::Finished), || end(1, ExitCause::Own));
             (
@@ -519,7 +525,7 @@ fn health(doing: Doing, now: i64) -> PodHealth {
             running_seen_at: began,
             crashes: match doing {
                 Doing::FailedStarts(times) | Doing::Crashed(times) => times,
-                Doing::Resting | Doing::FailedRestarts => 7,
+                Doing::Resting | Doing::RestingAgain | Doing::FailedRestarts => 7,
                 _ => 0,
             },
             uncreatable_since: matches!(doing, Doing::Uncreatable(_)).then_some(began),
