@@ -15,6 +15,7 @@ const _: Option<&str> = option_env!("QUORATE_LINK");
 
 fn main() -> ExitCode {
     quorate_resolver::serve_if_worker();
+    quorate_tls::install();
     // A panic message may hold a value of a Secret, so only the location is printed.
     std::panic::set_hook(Box::new(|panic| {
         let location = panic.location().map_or_default(ToString::to_string);

@@ -38,7 +38,6 @@ pub mod resolvers;
 pub mod revisions;
 pub mod server;
 pub mod store;
-mod tls;
 pub mod volume_refresh;
 pub mod webhook;
 pub mod workloads;

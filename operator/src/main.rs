@@ -14,6 +14,7 @@ const _: Option<&str> = option_env!("QUORATE_LINK");
 
 fn main() -> anyhow::Result<()> {
     quorate_resolver::serve_if_worker();
+    quorate_tls::install();
     run().inspect_err(|error| {
         // The election writes to the termination log, so the kubelet does not show the last log
         // lines instead. Outside of a pod, there is no such file.

@@ -9,5 +9,6 @@ fn main() -> anyhow::Result<()> {
     // the sidecar's token through /proc.
     #[cfg(target_os = "linux")]
     rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
+    quorate_tls::install();
     quorate_sidecar::commands::run()
 }

@@ -239,7 +239,7 @@ impl GateClient {
 
 /// Without `proof`, a certificate must be valid for the server's name.
 fn tls(roots: Arc<RootCertStore>, proof: Option<Proof>) -> anyhow::Result<ClientConfig> {
-    let provider = crate::tls::provider();
+    let provider = quorate_tls::provider();
     let strict =
         WebPkiServerVerifier::builder_with_provider(roots, Arc::clone(&provider)).build()?;
     let config =

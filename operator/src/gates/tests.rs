@@ -204,7 +204,7 @@ async fn https_server(required: &'static str) -> (String, String) {
         .unwrap()
         .signed_by(&key, &issuer)
         .unwrap();
-    let tls = ServerConfig::builder_with_provider(crate::tls::provider())
+    let tls = ServerConfig::builder_with_provider(quorate_tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()

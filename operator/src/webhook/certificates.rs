@@ -57,7 +57,7 @@ impl Certificates {
         }
         let chain = vec![CertificateDer::from_pem_slice(self.current.server.as_bytes()).ok()?];
         let key = PrivateKeyDer::from_pem_slice(self.current.key.as_bytes()).ok()?;
-        CertifiedKey::from_der(chain, key, &crate::tls::provider()).ok()
+        CertifiedKey::from_der(chain, key, &quorate_tls::provider()).ok()
     }
 
     /// Returns the `caBundle`.
@@ -97,7 +97,9 @@ fn issue(host: &str, now: Timestamp) -> Result<Certificate, rcgen::Error> {
     server.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     server.use_authority_key_identifier_extension = true;
     server.not_after = end;
-    let (authority_key, key) = (KeyPair::generate()?, KeyPair::generate()?);
+    // The API server verifies P-256 many times faster than P-384, which is the default.
+    let new_key = || KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256);
+    let (authority_key, key) = (new_key()?, new_key()?);
     Ok(Certificate {
         authority: authority.self_signed(&authority_key)?.pem(),
         server: server
@@ -125,7 +127,7 @@ mod tests {
         let (mut roots, bundle) = (RootCertStore::empty(), api_server.bundle());
         roots
             .add_parsable_certificates(CertificateDer::pem_slice_iter(bundle.as_bytes()).flatten());
-        let provider = crate::tls::provider();
+        let provider = quorate_tls::provider();
         let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider);
         let served = replica.serving(HOST, replica.rotated_at).unwrap();
         let now = UnixTime::since_unix_epoch(now.as_duration().unsigned_abs());

@@ -90,7 +90,7 @@ impl Webhook {
             protected: operator.store.protections.kinds.clone(),
         };
         let rotation = Arc::new(Rotation::new(objects, &operator.health));
-        let tls = ServerConfig::builder_with_provider(crate::tls::provider())
+        let tls = ServerConfig::builder_with_provider(quorate_tls::provider())
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_cert_resolver(rotation.clone());

@@ -24,14 +24,13 @@ pub fn connector(
         is_this_pod || !authorities.is_empty(),
         "https to another host needs a ca.crt in the hook's credentials"
     );
-    #[expect(deprecated, reason = "ring is the workspace's only provider")]
-    let provider = crypto::ring::default_provider();
+    let provider = quorate_tls::provider();
     let verifier = Verifier {
         authorities,
         is_this_pod,
         algorithms: provider.signature_verification_algorithms,
     };
-    let config = ClientConfig::builder_with_provider(Arc::new(provider))
+    let config = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fs, process::Command, sync::Arc, time::Duration
 use parking_lot::Mutex;
 use quorate_sidecar::hooks::{self, HookError, HookPayload};
 use rcgen::{BasicConstraints, Certificate, CertificateParams, IsCa, Issuer, KeyPair};
-use rustls::{ServerConfig, crypto::ring, pki_types::PrivateKeyDer};
+use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpListener,
@@ -37,8 +37,7 @@ impl Server {
 
     async fn with(certificate: &Certificate, key: &KeyPair) -> Self {
         let key = PrivateKeyDer::try_from(key.serialize_der()).unwrap();
-        #[expect(deprecated, reason = "ring is the workspace's only provider")]
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let config = ServerConfig::builder_with_provider(quorate_tls::provider())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()

@@ -54,6 +54,7 @@ const BESIDE: &str = "BESIDE";
 
 #[tokio::main]
 async fn main() -> Result<()> {
+    quorate_tls::install();
     let args: Vec<String> = std::env::args().skip(1).collect();
     if args == ["rivals"] {
         return Box::pin(rivals::run()).await;

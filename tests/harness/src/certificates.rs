@@ -23,13 +23,13 @@ impl<'a> Authority<'a> {
     /// # Errors
     /// When a file cannot be written.
     pub fn new(folder: &'a Path, addresses: &[String]) -> Result<Self> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let mut params = named("quorate-test-ca", None);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         fs::write(folder.join("ca.crt"), params.self_signed(&key)?.pem())?;
         fs::write(folder.join("ca.key"), key.serialize_pem())?;
-        let tokens = KeyPair::generate()?;
+        let tokens = new_key()?;
         fs::write(folder.join("sa.key"), tokens.serialize_pem())?;
         // kube-apiserver reads a PKCS #8 public key only from a file of its own.
         fs::write(folder.join("sa.pub"), tokens.public_key_pem())?;
@@ -66,7 +66,7 @@ impl<'a> Authority<'a> {
     }
 
     fn sign(&self, file: &str, mut params: CertificateParams) -> Result<()> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         params.subject_alt_names = CertificateParams::new(self.servers.clone())?.subject_alt_names;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![
@@ -91,4 +91,9 @@ fn named(user: &str, group: Option<&str>) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = name;
     params
+}
+
+/// The API server verifies a client's certificate for each request, and P-384, the default, is slow.
+fn new_key() -> Result<KeyPair> {
+    Ok(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)
 }

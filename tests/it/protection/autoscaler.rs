@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use quorate_harness::test_env::condition;
-use rustls::{ServerConfig, crypto::ring, pki_types::PrivateKeyDer};
+use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -55,8 +55,7 @@ async fn answer(tls: TlsAcceptor, stream: TcpStream, metrics: SharedMetrics) -> 
 async fn serve_metrics(env: &TestEnv<'_>) -> SharedMetrics {
     let made = rcgen::generate_simple_self_signed(["metrics".to_owned()]).unwrap();
     let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
-    #[expect(deprecated, reason = "ring is the workspace's only provider")]
-    let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(quorate_tls::provider())
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_no_client_auth()
