@@ -93,7 +93,8 @@ fn named(user: &str, group: Option<&str>) -> CertificateParams {
     params
 }
 
-/// The API server verifies a client's certificate for each request, and P-384, the default, is slow.
+/// The API server verifies a client's certificate for each request, and P-384, the default, is
+/// slow.
 fn new_key() -> Result<KeyPair> {
     Ok(KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?)
 }

@@ -1,8 +1,8 @@
 //! Tells the exits of a worker that recycles itself from crashes, whatever code it ends with.
 //!
 //! Guarantees that an exit with an error is ignored only if pods had the same exit before the
-//! change, and only after a run of a comparable length. Exits with code 0 are crashes if they repeat
-//! after short runs, in an application that ran without them before the change.
+//! change, and only after a run of a comparable length. Exits with code 0 are crashes if they
+//! repeat after short runs, in an application that ran without them before the change.
 
 use std::collections::BTreeSet;
 
