@@ -1,10 +1,10 @@
 #!/bin/bash
 # Builds the operator and the sidecar of the commit in hack/skew-base once per machine, with the
 # machine's cached libraries. Prints their folder. Exits with 77 if this clone lacks the commit.
-# `skew.sh commit` prints the commit.
+# `skew.sh commit` prints the commit. SKEW_BASE in the environment names another one.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-commit=$(cat "$here/skew-base")
+commit=${SKEW_BASE:-$(cat "$here/skew-base")}
 programs=(quorate-operator quorate-sidecar)
 case ${1:-} in
   commit)
@@ -34,7 +34,7 @@ case ${1:-} in
     ;;
 esac
 git -C "$here" cat-file -e "$commit^{commit}" 2>/dev/null || {
-  echo "this clone lacks commit $commit of hack/skew-base: git fetch --unshallow" >&2
+  echo "this clone lacks commit $commit: git fetch --unshallow" >&2
   exit 77
 }
 "$here/cache.sh" tool skew "$({ echo "$commit"; uname -m; } | "$here/cache.sh" key)" "$here/skew.sh"

@@ -55,7 +55,17 @@ async fn cluster() -> Arc<Cluster> {
 
 /// The folder of the older programs, unless this clone lacks their commit.
 fn old_build() -> Option<PathBuf> {
-    let output = Command::new(root().join("hack/skew.sh")).output().unwrap();
+    built_by(&mut Command::new(root().join("hack/skew.sh")))
+}
+
+/// The same for 0.5.0, whose merge rules and defaults still hold for what it has stored.
+fn build_with_old_rules() -> Option<PathBuf> {
+    let commit = "a42cdbb0514f0498430ef9eeee5015b32857ee3c";
+    built_by(Command::new(root().join("hack/skew.sh")).env("SKEW_BASE", commit))
+}
+
+fn built_by(script: &mut Command) -> Option<PathBuf> {
+    let output = script.output().unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);
     if output.status.code() == Some(77) {
         node::skip(errors.trim());
@@ -196,11 +206,7 @@ async fn a_sidecar_takes_over_the_volume_of_an_older_one() {
     let hook = format!("--notify-exec={}", hook.display());
     let mut older = sidecar(&env, ("a", &uid), &old, &[&hook]).await;
     env.file("a/web/f.yaml", "x: 1\n").await;
-    let has_saved = || {
-        ["web", "..store.web"]
-            .iter()
-            .any(|of| env.path(&format!("a/{of}/..notified")).exists())
-    };
+    let has_saved = || env.path("a/..store.web/..notified").exists();
     files::moment("the first set to be saved", has_saved)
         .await
         .unwrap();

@@ -1,4 +1,4 @@
-//! An upgrade of the operator judges no change by defaults that it did not begin under.
+//! An upgrade from 0.5.0 judges no change by defaults that it did not begin under.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use futures::future::join_all;
 use quorate_harness::{Cluster, programs::Program, test_env::TestEnv};
 use serde_json::Value;
 
-use super::{cluster, config, new_build, old_build, operator, pod};
+use super::{build_with_old_rules, cluster, config, new_build, operator, pod};
 
 /// A config whose second revision the old operator has brought as far as it goes by itself.
 struct Kind {
@@ -112,8 +112,11 @@ async fn upgrade(cluster: &Cluster, (old, new): (&Path, &Path), kind: &Kind) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`make soak` runs it, since it builds the programs of 0.5.0"]
 async fn an_upgrade_publishes_nothing_and_rolls_nothing_back() {
-    let Some(old) = old_build() else { return };
+    let Some(old) = build_with_old_rules() else {
+        return;
+    };
     let (new, cluster) = (new_build(), cluster().await);
     join_all(
         KINDS

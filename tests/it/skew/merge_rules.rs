@@ -1,5 +1,5 @@
-//! A config that the current merge rules refuse stays ready after an upgrade and gets new
-//! passwords, until its next edit.
+//! A config that the current merge rules refuse stays ready after an upgrade from 0.5.0 and gets
+//! new passwords, until its next edit.
 
 use std::{path::Path, process::Command};
 
@@ -13,7 +13,7 @@ use quorate_harness::{
 };
 use serde_json::{Value, json};
 
-use super::{IMMEDIATE, cluster, new_build, old_build};
+use super::{IMMEDIATE, build_with_old_rules, cluster, new_build};
 
 const BASE: &str = "{name: base, inline: {debug: true, db: {host: h}, list: [1], pool: {size: 4}}}";
 const LOGIN: &str = "{name: login, at: /password, secretRef: {name: login, key: password}}";
@@ -198,8 +198,11 @@ async fn only_the_password_changes(shop: &Shop<'_>, before: &[(Head, String)], p
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`make soak` runs it, since it builds the programs of 0.5.0"]
 async fn a_password_that_changes_during_the_upgrade_arrives() {
-    let Some(old) = old_build() else { return };
+    let Some(old) = build_with_old_rules() else {
+        return;
+    };
     let cluster = cluster().await;
     let (shop, before) = before_the_upgrade(&cluster, &old).await;
     set_password(&shop.env, "second");
@@ -208,8 +211,11 @@ async fn a_password_that_changes_during_the_upgrade_arrives() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`make soak` runs it, since it builds the programs of 0.5.0"]
 async fn a_refusal_stops_only_a_new_config_or_an_edit() {
-    let Some(old) = old_build() else { return };
+    let Some(old) = build_with_old_rules() else {
+        return;
+    };
     let cluster = cluster().await;
     let (shop, before) = before_the_upgrade(&cluster, &old).await;
     let (env, other) = (&shop.env, shop.head("other").unwrap());
@@ -280,8 +286,11 @@ async fn a_refusal_stops_only_a_new_config_or_an_edit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "`make soak` runs it, since it builds the programs of 0.5.0"]
 async fn a_pin_does_not_take_other_files_of_the_same_sources_for_a_change() {
-    let Some(old) = old_build() else { return };
+    let Some(old) = build_with_old_rules() else {
+        return;
+    };
     let cluster = cluster().await;
     let (env, owner) = (TestEnv::new(&cluster), TestEnv::new(&cluster));
     let shop = Shop { env, owner };
