@@ -11,6 +11,7 @@ import tempfile
 import time
 import urllib.request
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import cache
 from http import HTTPStatus
@@ -23,6 +24,8 @@ from facts import Json
 
 NAMESPACE = "default"
 PATIENCE_SECONDS = 120
+# How many commands of the plugin read at once.
+READERS = 8
 OWN_GROUP = "apis/quorate.io/v1alpha1/namespaces/{}"
 # The paths of the resources that `get` reads, by their singular names. {} is the namespace.
 PATHS = {
@@ -139,6 +142,11 @@ class Programs(ExitStack[None]):
             command, cwd=Path(__file__).parent, env=environment, timeout=PATIENCE_SECONDS
         )
         return json.loads(output)
+
+    def read(self, lines: tuple[str, ...]) -> dict[str, Json]:
+        """Runs commands that only read side by side, since each mostly waits for the server."""
+        with ThreadPoolExecutor(READERS) as threads:
+            return dict(zip(lines, threads.map(self.plugin, lines), strict=True))
 
     def start(
         self, name: str, program: str, *arguments: str, kubeconfig: Path | None = None

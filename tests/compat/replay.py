@@ -88,8 +88,12 @@ class Replay:
         self.facts: Facts = {}
 
     def plugin(self, line: str, *, exact: bool = False) -> Json:
-        """Runs a command, and notes its output with the times of the recording."""
-        document = json.loads(moved(json.dumps(self.programs.plugin(line)), -self.shift))
+        """Runs a command, and notes its output."""
+        return self.note(line, self.programs.plugin(line), exact=exact)
+
+    def note(self, line: str, output: Json, *, exact: bool) -> Json:
+        """Notes and returns the output of a command, with the times of the recording."""
+        document = json.loads(moved(json.dumps(output), -self.shift))
         self.facts |= outputs.of_json(f"output `{line}`", document, exact=exact)
         return document
 
@@ -161,8 +165,8 @@ def main(build: Path, crds: Path, file: Path) -> None:
         reads += replay_sharing.READS if has_sharing else ()
         reads += replay_deploys.READS if has_deploys else ()
         reads += replay_defaults.READS if has_defaults else ()
-        for line in reads + OTHERS:
-            replay.plugin(line, exact=line in reads)
+        for line, output in programs.read(reads + OTHERS).items():
+            replay.note(line, output, exact=line in reads)
         if application := Application(programs) if has_features else None:
             application.attach()
         if has_deploys:

@@ -53,8 +53,8 @@ def time_since(text: str) -> timedelta:
 def read(programs: Programs, shift: timedelta, lines: tuple[str, ...] = READS) -> Facts:
     """Returns what the plugin shows, with the times of the recording."""
     found: Facts = {}
-    for line in lines:
-        document = json.loads(moved(json.dumps(programs.plugin(line)), -shift))
+    for line, output in programs.read(lines).items():
+        document = json.loads(moved(json.dumps(output), -shift))
         found |= outputs.of_json(f"output `{line}`", document, exact=True)
     return found
 
