@@ -39,6 +39,7 @@ spec:
   layers: [{name: all, configMapRef: {name: undone}}]
   files: [{path: app.yaml}]
   selector: {matchLabels: {app: plain}}
+  rollout: {strategy: Immediate}
 ---
 apiVersion: quorate.io/v1alpha1
 kind: DistributedQueue

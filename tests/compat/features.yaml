@@ -14,7 +14,9 @@ spec:
   - {name: login, at: /db/password, secretRef: {name: login, key: password}, format: Text}
   files:
   - {path: app.env}
-  - {path: database.url, template: "postgres://{{ db.user }}:{{ db.password|urlencode }}@db"}
+  - path: database.url
+    template: "postgres://{{ db.user }}:{{ db.password|urlencode }}@db"
+    mode: 0440
   - {path: user.txt, template: "{{ db.user|upper }}"}
   - {path: key.pem, secretKeyRef: {name: login, key: key.pem}}
   access: {serviceAccounts: [default]}
@@ -22,7 +24,7 @@ spec:
   - {kind: Secret, name: shop-env, variablesFrom: app.env}
   - {kind: ConfigMap, name: shop-user, files: [{path: user.txt, key: user}]}
   restart: {workloads: [{kind: Deployment, name: first}], settleTime: 1s}
-  rollout: {progressDeadline: 876000h}
+  rollout: {strategy: Immediate, progressDeadline: 876000h}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -69,6 +71,7 @@ spec:
   - configMapRef: {name: site}
   - secretRef: {name: login}
   - configMaps: {selector: {matchLabels: {board: "1"}}}
+  rollout: {strategy: Immediate}
 ---
 apiVersion: quorate.io/v1alpha1
 kind: DistributedConfig
@@ -80,6 +83,7 @@ spec:
   - {path: a.txt, template: "{{ self['index.html'] * 200000 }}"}
   - {path: b.txt, template: "{{ self['index.html']|upper * 200000 }}"}
   selector: {matchLabels: {app: features}}
+  rollout: {strategy: Immediate}
 ---
 apiVersion: quorate.io/v1alpha1
 kind: DistributedConfig
@@ -103,7 +107,7 @@ spec:
   layers: [{name: site, configMapRef: {name: site}}]
   files: [{path: index.html, from: /index.html}]
   selector: {matchLabels: {app: features}}
-  rollout: {bakeTime: 876000h, gates: [{name: ready, podsReady: {}}]}
+  rollout: {strategy: Immediate, bakeTime: 876000h, gates: [{name: ready, podsReady: {}}]}
 ---
 # It never changes, so its gate is stored but not asked.
 apiVersion: quorate.io/v1alpha1

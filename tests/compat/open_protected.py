@@ -9,6 +9,7 @@ import sys
 from datetime import timedelta
 from pathlib import Path
 
+import replay_trials
 import replay_verdicts
 import replay_workloads
 from cluster import Programs, etcd_delete, expect, get
@@ -30,7 +31,8 @@ def main(build: Path, age: timedelta, files: list[Path]) -> None:
             print(f"Opening {file.parent.name}/{file.name}", file=sys.stderr)
             prepared, reads = KINDS[file.stem]
             objects, shift = replay_workloads.load(prepared(file), age, has_chart=bool(found))
-            found[str(file)] = replay_workloads.read(programs, shift, reads)
+            lines = reads + replay_trials.reads(objects)
+            found[str(file)] = replay_workloads.read(programs, shift, lines)
             for key in objects:
                 etcd_delete(key)
             expect("the configs that are left over", get("dcfg")["items"], [])

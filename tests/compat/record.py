@@ -10,6 +10,7 @@ import facts
 import record_defaults
 import record_deploys
 import record_features
+import record_rejections
 import record_sharing
 from cluster import NAMESPACE, Programs, get, kubectl, until
 from facts import Json
@@ -139,10 +140,13 @@ def main(build: Path, crds: Path, file: Path) -> None:
         kubectl("create", "--filename", record_defaults.OBJECTS)
         record_defaults.change(programs)
         record_defaults.use_up_attempts(programs)
+        kubectl("create", "--filename", record_rejections.OBJECTS)
+        record_rejections.change(programs)
         coordinate(programs)
         record_deploys.offer(programs)
     objects = stored()
     record_deploys.expect_states(objects)
+    record_rejections.expect_states(objects)
     facts.write(file, objects)
 
 

@@ -11,29 +11,24 @@ from record_sharing import set_value
 OBJECTS = Path(__file__).with_name("defaults.yaml")
 PODS = ("e", "f")
 # Those that these pods read.
-CONFIGS = ("shortest", "approval", "undone", "null-kept", "null-dropped")
-DEFAULT_ATTEMPTS = 5
+CONFIGS = ("shortest", "approval", "undone", "null-kept")
+# How often the message of `usual` has failed.
+FAILURES = 4
 
 
-def with_a_null(name: str) -> str:
-    """Returns a config whose inline layer deletes a value, and that has a password to rotate."""
+def write_a_null() -> None:
+    """Stores a config whose inline layer deletes a value, and that has a password to rotate."""
     layers = [
         {"name": "base", "inline": {"color": "red", "debug": True}},
         {"name": "own", "inline": {"debug": None}},
         {"name": "login", "secretRef": {"name": "nulls"}},
     ]
-    spec = {"layers": layers, "files": [{"path": "app.yaml"}]}
+    spec = {"layers": layers, "files": [{"path": "app.yaml"}], "rollout": {"strategy": "Immediate"}}
     head = {"apiVersion": "quorate.io/v1alpha1", "kind": "DistributedConfig"}
-    return json.dumps(head | {"metadata": {"name": name}, "spec": spec})
-
-
-def write_nulls() -> None:
-    """Stores one null, and one that `kubectl apply` keeps only in its annotation."""
+    config = json.dumps(head | {"metadata": {"name": "null-kept"}, "spec": spec})
     kubectl("create", "secret", "generic", "nulls", "--from-literal=password=made-up-1")
-    kubectl("apply", "--server-side", "--filename=-", stdin=with_a_null("null-kept"))
-    kubectl("apply", "--filename=-", stdin=with_a_null("null-dropped"))
-    for name, stored in [("null-kept", {"debug": None}), ("null-dropped", {})]:
-        expect(f"the layer of {name}", get(f"dcfg/{name}")["spec"]["layers"][1]["inline"], stored)
+    kubectl("apply", "--server-side", "--filename=-", stdin=config)
+    expect("the stored layer", get("dcfg/null-kept")["spec"]["layers"][1], layers[1])
 
 
 def until_colors(programs: Programs, config: str, *colors: str) -> None:
@@ -47,29 +42,31 @@ def until_colors(programs: Programs, config: str, *colors: str) -> None:
     until(f"{colors} in the files of {config}", lambda: found() == expected)
 
 
-def until_nulls(programs: Programs, password: str) -> None:
-    """Waits for the files of the configs with a null, of which only the stored one deletes."""
-    for config, debug in [("null-kept", ""), ("null-dropped", "debug: true\n")]:
-        text = f"color: red\n{debug}password: {password}\n"
-        until_file(programs, f"{config}/app.yaml", text, PODS[0])
+def until_null(programs: Programs, config: str, password: str) -> None:
+    """Waits for the file of a config with a null. One that was dropped deletes nothing."""
+    debug = "debug: true\n" if config == "null-dropped" else ""
+    text = f"color: red\n{debug}password: {password}\n"
+    until_file(programs, f"{config}/app.yaml", text, PODS[0])
 
 
-def start_sidecars(programs: Programs) -> None:
+def start_sidecars(programs: Programs, configs: tuple[str, ...] = CONFIGS) -> None:
     """Starts the sidecars of both pods."""
     for pod in PODS:
-        programs.start_sidecar(pod, ",".join(CONFIGS))
+        programs.start_sidecar(pod, ",".join(configs))
 
 
 def change(programs: Programs) -> None:
     """Leaves a published change, one that awaits approval, and one that was undone."""
-    write_nulls()
+    write_a_null()
     start_sidecars(programs)
-    until_nulls(programs, "made-up-1")
-    for config in ("approval", "undone"):
+    until_null(programs, "null-kept", "made-up-1")
+    for config in ("shortest", "approval", "undone"):
         until_applied(config, 1, pods=2)
-    until_colors(programs, "shortest", "red", "red")
     for config in ("shortest", "approval", "undone"):
         set_value(f"configmap/{config}", "color", "green")
+    until_colors(programs, "shortest", "green", "red")
+    until_status("shortest", phase="Progressing")
+    programs.plugin("promote shortest")
     until_colors(programs, "shortest", "green", "green")
     until_status("shortest", revision=2)
     until_colors(programs, "approval", "red", "green")
@@ -88,7 +85,7 @@ def fail_once(programs: Programs) -> Json:
 
 
 def use_up_attempts(programs: Programs) -> None:
-    """Leaves a message that has one of the default attempts left."""
+    """Leaves a message that has one of the five immediate attempts left."""
     programs.plugin("queue send usual failing --name=failing")
-    for _ in range(DEFAULT_ATTEMPTS - 1):
+    for _ in range(FAILURES):
         fail_once(programs)

@@ -7,6 +7,7 @@ gated     has a change that passed its gate
 retried   has a change that was taken back, and waits for its second try
 
 The first two have so many replicas that their strategies are lowered. Those of e63575d have two.
+The recording also has the workloads of record_trials.py.
 """
 
 import json
@@ -15,6 +16,7 @@ from pathlib import Path
 
 import facts
 import histories
+import record_trials
 from cluster import Programs, expect, get, kubectl, until
 from facts import Json
 from gate import PORT, Application
@@ -25,6 +27,8 @@ from workloads import (
     ERRORS,
     JUDGED,
     PAUSE,
+    TRIED,
+    Kubelet,
     install,
     manifest,
     reference,
@@ -108,7 +112,7 @@ def stopped() -> set[str]:
     }
 
 
-def change() -> None:
+def change(kubelet: Kubelet) -> None:
     """Brings each workload into its state."""
     until_phase(JUDGED, "Published", 1)
     for name in JUDGED:
@@ -117,6 +121,7 @@ def change() -> None:
         kubectl("set", "image", f"deployment/{name}", f"app={image}")
     set_mode("held", FORBIDDEN)
     set_mode("gated", "two")
+    record_trials.begin()
     until_phase(["gated"], "Published", 2)
     until_modes("gated", "two")
     until("the verdicts", lambda: stopped() == {*HALTED, "held"}, PAUSE)
@@ -125,9 +130,11 @@ def change() -> None:
     notes = [lowered(get(reference(name))) for name in HALTED]
     expect("the lowered fields", notes, ["maxSurge=1%,maxUnavailable=13%", "maxSurge=1%"])
     set_mode("retried", BAD)
+    record_trials.stop_between_members(kubelet)
     until_phase(["retried"], "RolledBack", 3)
     until_modes("retried", "one")
-    lengths = [len(one) for one in histories.of_objects(get("dcfg")["items"]).values()]
+    configs = (one for one in get("dcfg")["items"] if one["spec"]["workload"]["name"] in JUDGED)
+    lengths = [len(one) for one in histories.of_objects(configs).values()]
     expect("the lengths of the histories", lengths, [2] * len(JUDGED))
 
 
@@ -136,11 +143,13 @@ def main(build: Path, file: Path) -> None:
     install()
     with Programs(build) as programs:
         answer_gates(programs)
-        with running(programs):
+        with running(programs) as kubelet:
             objects = [one for name in JUDGED for one in objects_of(name)]
+            objects += [one for name in TRIED for one in record_trials.objects_of(name)]
             kubectl("apply", "--filename=-", stdin="\n".join(map(json.dumps, objects)))
-            change()
+            change(kubelet)
     text = with_addresses(json.dumps(stored_workloads()), ADDRESSES, STORED_ADDRESSES)
+    record_trials.expect_states(json.loads(text))
     facts.write(file, json.loads(text))
 
 

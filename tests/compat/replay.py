@@ -6,13 +6,14 @@ Prints the facts of all that the programs show on the way, as JSON.
 import json
 import re
 import sys
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import outputs
 import replay_defaults
 import replay_deploys
 import replay_features
+import replay_rejections
 import replay_sharing
 import schemas
 from cluster import NAMESPACE, Programs, etcd_put, expect, get, http, kubectl, until
@@ -43,11 +44,19 @@ READS = (
 # Of these, only the keys are compared.
 OTHERS = ("lint -f objects.yaml", "diff -f objects.yaml", "version --client", "counter get orders")
 TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d")
+CONFIRMATION = re.compile(rf"(confirmedAt\W+){TIME.pattern}")
 
 
 def moved(text: str, by: timedelta) -> str:
     """Moves all times in a text."""
     return TIME.sub(lambda time: (datetime.fromisoformat(time[0]) + by).isoformat(), text)
+
+
+def confirmed(text: str) -> str:
+    """Renews the confirmations of canary steps, which outlast the operator's gap in an upgrade."""
+    # The replay has yet to load and read the objects.
+    start = datetime.now(UTC) + timedelta(minutes=2)
+    return CONFIRMATION.sub(rf"\g<1>{start:%Y-%m-%dT%H:%M:%S}", text)
 
 
 def put(objects: dict[str, Json]) -> None:
@@ -156,25 +165,30 @@ def main(build: Path, crds: Path, file: Path) -> None:
     has_sharing = replay_sharing.are_among(objects)
     has_deploys = replay_deploys.are_among(objects)
     has_defaults = replay_defaults.are_among(objects)
+    has_rejections = replay_rejections.are_among(objects)
     shift = replay_deploys.shift(objects) if has_deploys else timedelta()
-    objects = json.loads(moved(json.dumps(objects), shift))
+    objects = json.loads(confirmed(moved(json.dumps(objects), shift)))
     load(objects, crds)
     with Programs(build) as programs:
         replay = Replay(programs, shift)
         reads = READS + (replay_features.READS if has_features else ())
         reads += replay_sharing.READS if has_sharing else ()
         reads += replay_deploys.READS if has_deploys else ()
-        reads += replay_defaults.READS if has_defaults else ()
+        reads += replay_defaults.reads(objects) if has_defaults else ()
+        reads += replay_rejections.READS if has_rejections else ()
         for line, output in programs.read(reads + OTHERS).items():
             replay.note(line, output, exact=line in reads)
         if application := Application(programs) if has_features else None:
             application.attach()
         if has_deploys:
             replay_deploys.open_the_files(programs)
+        files = replay_rejections.open_the_files(programs) if has_rejections else {}
         programs.start_operator(*(application.operator_options() if application else []))
         for pod in "ab":
             programs.start_sidecar(pod)
         replay.finish_the_rollout()
+        if has_rejections:
+            replay_rejections.end_the_outage(programs)
         replay_defaults.keep_immediate()
         replay.count()
         replay.receive()
@@ -188,6 +202,8 @@ def main(build: Path, crds: Path, file: Path) -> None:
             replay_deploys.proceed(programs, objects)
         if has_defaults:
             replay_defaults.proceed(programs, objects)
+        if has_rejections:
+            replay_rejections.proceed(programs, files)
         print(json.dumps(replay.facts | schemas.of_openapi(programs.api("openapi.json"))))
 
 

@@ -1,14 +1,16 @@
 """The part of replay.py that continues from the objects of record_defaults.py."""
 
+import json
+
 from cluster import NAMESPACE, Programs, expect, get, kubectl
 from facts import Json
 from record_defaults import (
     CONFIGS,
-    DEFAULT_ATTEMPTS,
+    FAILURES,
     fail_once,
     start_sidecars,
     until_colors,
-    until_nulls,
+    until_null,
 )
 from record_features import status, until_applied, until_status
 from record_sharing import set_value
@@ -20,7 +22,6 @@ READS = (
     "history undone",
     "history approval",
     "explain null-kept",
-    "explain null-dropped",
     "queue peek usual",
 )
 
@@ -28,6 +29,18 @@ READS = (
 def are_among(objects: dict[str, Json]) -> bool:
     """Whether the release was recorded with defaults.yaml."""
     return f"/registry/quorate.io/distributedconfigs/{NAMESPACE}/shortest" in objects
+
+
+def dropped_nulls(objects: dict[str, Json]) -> tuple[str, ...]:
+    """Returns the config whose null `kubectl apply` has dropped, which only a42cdbb0 accepted."""
+    key = f"/registry/quorate.io/distributedconfigs/{NAMESPACE}/null-dropped"
+    return ("null-dropped",) if key in objects else ()
+
+
+def reads(objects: dict[str, Json]) -> tuple[str, ...]:
+    """Returns READS, and those for the configs that only this recording has."""
+    configs = dropped_nulls(objects)
+    return READS + tuple(f"{verb} {name}" for verb in ("status", "explain") for name in configs)
 
 
 def keep_immediate() -> None:
@@ -73,27 +86,43 @@ def unpin(programs: Programs) -> None:
     until_applied("undone", 4, pods=2)
 
 
-def rotate_beside_the_nulls(programs: Programs) -> None:
-    """Both configs keep their values, and get a new password."""
-    until_nulls(programs, "made-up-1")
+def retry_the_undone_edit(programs: Programs) -> None:
+    """Without a pin, the undone edit stays out until `retry`, even if the spec is edited."""
+    patch = {"spec": {"files": [{"path": "app.yaml"}, {"path": "app.json"}]}}
+    kubectl("patch", "dcfg/undone", "--type=merge", "--patch", json.dumps(patch))
+    generation = get("dcfg/undone")["metadata"]["generation"]
+    until_status("undone", observedGeneration=generation, phase="RolledBack", revision=3)
+    until_colors(programs, "undone", "red", "red")
+    programs.plugin("retry undone")
+    until_colors(programs, "undone", "green", "green")
+    until_applied("undone", 4, pods=2)
+
+
+def rotate_beside_the_nulls(programs: Programs, configs: tuple[str, ...]) -> None:
+    """The configs keep their values, and get a new password."""
+    for config in configs:
+        until_null(programs, config, "made-up-1")
     set_value("secret/nulls", "password", "made-up-2")
-    until_nulls(programs, "made-up-2")
-    for config in ("null-kept", "null-dropped"):
+    for config in configs:
+        until_null(programs, config, "made-up-2")
         until_status(config, phase="Published", revision=2)
 
 
 def spend_the_last_attempt(programs: Programs) -> None:
     """The queue keeps the number of attempts that was the default when it was created."""
-    expect("the attempts of the message", fail_once(programs)["attempts"], DEFAULT_ATTEMPTS)
+    expect("the attempts of the message", fail_once(programs)["attempts"], FAILURES + 1)
     dead = programs.plugin("queue dead usual")["messages"]
     expect("the dead letters", [message["id"] for message in dead], ["usual.failing"])
 
 
 def proceed(programs: Programs, objects: dict[str, Json]) -> None:
     """Continues with all of them, beside a running operator."""
-    start_sidecars(programs)
+    start_sidecars(programs, CONFIGS + dropped_nulls(objects))
     change_the_shortest(programs)
     approve(programs, objects)
-    unpin(programs)
-    rotate_beside_the_nulls(programs)
+    if "pin" in get("dcfg/undone")["spec"]:
+        unpin(programs)
+    else:
+        retry_the_undone_edit(programs)
+    rotate_beside_the_nulls(programs, ("null-kept", *dropped_nulls(objects)))
     spend_the_last_attempt(programs)

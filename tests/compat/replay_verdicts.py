@@ -5,6 +5,7 @@ import sys
 from datetime import timedelta
 from pathlib import Path
 
+import replay_trials
 from cluster import Programs, expect, get, kubectl, until
 from facts import Json
 from record_verdicts import (
@@ -44,7 +45,7 @@ def keep_the_verdicts(before: dict[str, Json], kubelet: Kubelet) -> None:
     until_modes("gated", "three")
     until_phase(["retried"], "RolledBack", 5)
     restarted = {finding.split()[0] for finding in restarts(before, kubelet)}
-    expect("the restarted workloads", restarted, {"gated", "retried"})
+    expect("the restarted workloads", restarted & {*JUDGED}, {"gated", "retried"})
     expect("the stopped workloads", stopped(), {*HALTED, "held"})
 
 
@@ -95,14 +96,19 @@ def main(build: Path, file: Path, age: timedelta) -> None:
     """Replays, and prints the facts."""
     objects, shift = load(prepared(file), age)
     with Programs(build) as programs:
-        found = read(programs, shift, READS)
+        found = read(programs, shift, READS + replay_trials.reads(objects))
         answer_gates(programs)
         with running(programs) as kubelet:
             keep_the_verdicts(objects, kubelet)
+            if has_trials := replay_trials.are_among(objects):
+                replay_trials.keep_the_trials(objects, kubelet)
+                replay_trials.release(programs)
             replace_pods()
             expect_strategies(objects, restored=False)
             change_all()
             expect_strategies(objects, restored=True)
+            if has_trials:
+                replay_trials.finish()
             keep_the_histories(objects)
     print(json.dumps(found))
 

@@ -35,6 +35,7 @@ from workloads import (
 )
 
 RETRY = re.compile(rf"retryAt\W+{TIME.pattern}")
+PLANNED = re.compile(rf"(retryAt|endsAt)\W+{TIME.pattern}")
 # These commands only read, so they must show the values that the release showed.
 READS = (
     *(f"status {reference(name)}" for name in RESTING | BAKING | REJECTED),
@@ -45,9 +46,9 @@ READS = (
 
 
 def time_since(text: str) -> timedelta:
-    """Returns the whole seconds since the last time in a text, other than that of a retry."""
+    """Returns the whole seconds since the last time in a text, other than a planned one."""
     now = datetime.now(UTC).replace(tzinfo=None, microsecond=0)
-    return now - datetime.fromisoformat(max(TIME.findall(RETRY.sub("", text))))
+    return now - datetime.fromisoformat(max(TIME.findall(PLANNED.sub("", text))))
 
 
 def read(programs: Programs, shift: timedelta, lines: tuple[str, ...] = READS) -> Facts:

@@ -20,7 +20,7 @@ spec:
   layers: [{name: platform, at: /app, configRef: {name: defaults, file: defaults.yaml}}]
   files: [{path: driver, from: /app/driver}, {path: tested.yaml, from: /app}]
   selector: {matchLabels: {app: sharing}}
-  rollout: {bakeTime: 1s, progressDeadline: 876000h}
+  rollout: {strategy: Immediate, bakeTime: 1s, progressDeadline: 876000h}
 ---
 apiVersion: quorate.io/v1alpha1
 kind: DistributedConfig
@@ -28,6 +28,7 @@ metadata: {name: production}
 spec:
   layers: [{name: tested, configRef: {name: staging, file: tested.yaml, waitForRollout: true}}]
   files: [{path: driver, from: /driver}]
+  rollout: {strategy: Immediate}
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -48,3 +49,4 @@ spec:
   - {name: login, secretRef: {name: db}, independent: true}
   files: [{path: login, template: "{{ size }} {{ password }}"}]
   validation: {rules: [{rule: "self.size != 'empty'"}]}
+  rollout: {strategy: Immediate}

@@ -1,5 +1,6 @@
 """Protected workloads under Kubernetes' own controllers and the chart. Only kubelet is played."""
 
+import base64
 import json
 import os
 import subprocess
@@ -23,6 +24,8 @@ KINDS = "deployments,statefulsets,daemonsets"
 BAD = "bad"
 # With this one, it is ready, and only a gate sees its errors.
 ERRORS = "errors"
+# This value of MODE works only with the same password, and that password only with it.
+PAIRED = "paired"
 # The addresses of pods without and with errors.
 ADDRESSES = (own_address(), own_address(second=True))
 # The seconds between two looks. Waits span bake times, and each list costs CPU time.
@@ -39,7 +42,10 @@ WORKLOADS = UNCHANGED | RESTING | BAKING | REJECTED | CONTROLS
 JUDGED = dict.fromkeys(("halted", "closed", "held", "gated", "retried"), "Deployment")
 # Those of record_versions.py.
 VERSIONED = {"calm": "StatefulSet", "hurt": "StatefulSet", "released": "Deployment"}
-KIND_OF = WORKLOADS | JUDGED | VERSIONED
+# Those of record_trials.py.
+TRIED = dict.fromkeys(("joint", "first", "follower", "accident"), "Deployment")
+TRIED["members"] = "StatefulSet"
+KIND_OF = WORKLOADS | JUDGED | VERSIONED | TRIED
 
 
 @cache
@@ -144,12 +150,21 @@ def source_of(pod: Json) -> str:
     return str(pod["spec"]["containers"][0]["envFrom"][0]["configMapRef"]["name"])
 
 
+def password_of(pod: Json) -> str:
+    """Returns the password that a pod reads."""
+    (login,) = (one for one in pod["spec"]["volumes"] if one["name"] == "login")
+    secret = get(f"secret/{login['secret']['secretName']}")
+    return base64.b64decode(secret["data"]["password"]).decode()
+
+
 class Kubelet:
-    """Reports each new pod as ready or as crashing, by its image and its ConfigMap."""
+    """Reports each new pod as ready or as crashing, by its image and its sources."""
 
     def __init__(self, programs: Programs) -> None:
         # The workload and the mode of each pod that was started.
         self.started: list[tuple[str, str]] = []
+        # The names of pods that are not started.
+        self.pending: set[str] = set()
         # A raw watch has one event on each line.
         path = f"/api/v1/namespaces/{NAMESPACE}/pods?watch=true"
         command = ["setpriv", "--pdeathsig=KILL", os.environ["KUBECTL"], "get", f"--raw={path}"]
@@ -162,8 +177,10 @@ class Kubelet:
     def run(self) -> None:
         """Starts the pods that appear, until the watch ends."""
         for event in map(json.loads, self.watch.stdout or []):
-            if event["type"] == "ADDED" and event["object"]["status"]["phase"] == "Pending":
-                self.start(event["object"])
+            pod = event["object"]
+            is_new = event["type"] == "ADDED" and pod["status"]["phase"] == "Pending"
+            if is_new and pod["metadata"]["name"] not in self.pending:
+                self.start(pod)
 
     def start(self, pod: Json) -> None:
         """Writes the status of a new pod."""
@@ -172,6 +189,8 @@ class Kubelet:
         # An image with the name of a mode has its effect.
         image = pod["spec"]["containers"][0]["image"]
         now, works = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}", BAD not in (mode, image)
+        if pod["metadata"]["labels"]["app"] == "joint":
+            works = (mode == PAIRED) == (password_of(pod) == PAIRED)
         container: Json = {"name": "app", "image": image, "imageID": "", "ready": works}
         if works:
             container |= {"restartCount": 0, "state": {"running": {"startedAt": now}}}
