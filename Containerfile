@@ -1,6 +1,6 @@
 # Builds the images from a clone, with nothing but Docker or Podman:
-#   docker build -f Containerfile --target operator -t docker.io/quorate/quorate-operator:0.6.0 .
-#   docker build -f Containerfile --target sidecar -t docker.io/quorate/quorate-sidecar:0.6.0 .
+#   docker build -f Containerfile --target operator -t docker.io/quorate/quorate-operator:0.7.0 .
+#   docker build -f Containerfile --target sidecar -t docker.io/quorate/quorate-sidecar:0.7.0 .
 # The last two stages repeat operator/Containerfile and sidecar/Containerfile, which a test checks.
 ARG BUILDER=docker.io/library/rust:1.100.1-bookworm
 FROM ${BUILDER} AS build

@@ -2,8 +2,8 @@ apiVersion: v2
 name: quorate
 description: Validated, canaried, self-reverting configuration for Kubernetes, without restarts; with locks, counters and queues
 type: application
-version: 0.6.0
-appVersion: 0.6.0
+version: 0.7.0
+appVersion: 0.7.0
 kubeVersion: ">=1.31.0-0"
 home: https://github.com/quorate/quorate
 sources: [https://github.com/quorate/quorate]

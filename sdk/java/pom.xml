@@ -2,7 +2,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>io.quorate</groupId>
   <artifactId>quorate-client</artifactId>
-  <version>0.6.0</version>
+  <version>0.7.0</version>
   <name>Quorate client</name>
   <description>Locks, leader election, counters, queues and configs through Quorate's sidecar</description>
   <licenses>

@@ -26,7 +26,7 @@ spec:
   value:
     name: quorate-install
     args: [install-companion, /.quorate/bin/quorate-sidecar]
-    image: "quorate/quorate-sidecar:0.6.0"
+    image: "quorate/quorate-sidecar:0.7.0"
     imagePullPolicy: Never
     resources: {limits: {cpu: "5m", memory: "1Gi"}, requests: {cpu: "5m", memory: "1Gi"}}
     securityContext:

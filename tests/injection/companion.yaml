@@ -67,7 +67,7 @@ spec:
   value:
     name: quorate-install
     args: [install-companion, /.quorate/bin/quorate-sidecar]
-    image: "quorate/quorate-sidecar:0.6.0"
+    image: "quorate/quorate-sidecar:0.7.0"
     imagePullPolicy: Never
     resources: {limits: {memory: "256Mi"}, requests: {cpu: "5m", memory: "16Mi"}}
     securityContext:

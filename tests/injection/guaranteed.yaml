@@ -22,7 +22,7 @@ spec:
   value:
     name: quorate-install
     args: [install-companion, /.quorate/bin/quorate-sidecar]
-    image: "quorate/quorate-sidecar:0.6.0"
+    image: "quorate/quorate-sidecar:0.7.0"
     imagePullPolicy: Never
     resources: {limits: {cpu: "100m", memory: "256Mi"}, requests: {cpu: "100m", memory: "256Mi"}}
     securityContext:

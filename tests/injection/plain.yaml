@@ -53,7 +53,7 @@ spec:
       value: 0.0.0.0:8281
     - name: QUORATE_LOG_FORMAT
       value: text
-    image: quorate/quorate-sidecar:0.6.0
+    image: quorate/quorate-sidecar:0.7.0
     imagePullPolicy: Never
     livenessProbe:
       failureThreshold: 3

@@ -38,7 +38,7 @@ spec:
   value:
     name: quorate-install
     args: [install-companion, /.quorate/bin/quorate-sidecar, "--volume=keys:web:420"]
-    image: "quorate/quorate-sidecar:0.6.0"
+    image: "quorate/quorate-sidecar:0.7.0"
     imagePullPolicy: Never
     resources: {limits: {cpu: 200m, memory: 256Mi}, requests: {cpu: 50m, memory: 48Mi}}
     terminationMessagePolicy: FallbackToLogsOnError

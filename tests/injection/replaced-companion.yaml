@@ -39,7 +39,7 @@ spec:
     - "--volume=settings:web:420"
     - "--volume-mount-point=settings:cache"
     - "--volume-sub-path=settings:nginx.conf"
-    image: "quorate/quorate-sidecar:0.6.0"
+    image: "quorate/quorate-sidecar:0.7.0"
     imagePullPolicy: Never
     resources: {limits: {memory: "256Mi"}, requests: {cpu: "5m", memory: "16Mi"}}
     securityContext:
