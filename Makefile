@@ -44,7 +44,7 @@ QUICK := $(if $(SHARES_BUILD),debug,quick)
 QUICK_MESSAGES := $(if $(SHARES_BUILD),$(MESSAGES),target/suite/quick-messages.json)
 # The shipped crates, the tour, and the test runner.
 QUICK_PACKAGES := $(addprefix quorate-,crds client http-server local-api injection protection resolve \
-  resolver judge coordination telemetry tls operator sidecar cli tour suite)
+  resolver judge logs coordination telemetry tls operator sidecar cli tour suite)
 # After the control plane, because both share packages that are compiled once.
 NODE := tests/cluster/build.sh node >/dev/null
 # After it too. Their tests report a failure.
