@@ -1066,6 +1066,19 @@ spec:
                     x-kubernetes-list-map-keys:
                     - name
                     x-kubernetes-list-type: map
+                  ignoreLogs:
+                    description: |-
+                      Lines that say nothing about a change when the logs of new and old pods are compared: those
+                      that contain one of these texts. `*` stands for any text, and alone turns the comparison
+                      off.
+                    items:
+                      maxLength: 256
+                      minLength: 1
+                      type: string
+                    maxItems: 32
+                    minItems: 1
+                    type: array
+                    x-kubernetes-list-type: atomic
                   maxRejected:
                     anyOf:
                     - {}
@@ -2439,6 +2452,10 @@ spec:
                             numbers.
                           maxLength: 32768
                           type: string
+                        warning:
+                          description: What deserves a look, although the check has passed.
+                          maxLength: 32768
+                          type: string
                       required:
                       - checkedAt
                       - failures
@@ -2500,12 +2517,16 @@ spec:
                         numbers.
                       maxLength: 32768
                       type: string
+                    warning:
+                      description: What deserves a look, although the check has passed.
+                      maxLength: 32768
+                      type: string
                   required:
                   - checkedAt
                   - failures
                   - name
                   type: object
-                maxItems: 10
+                maxItems: 11
                 type: array
                 x-kubernetes-list-map-keys:
                 - name

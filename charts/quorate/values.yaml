@@ -379,8 +379,8 @@ protection:
 
 workloads:
   # Restarts workloads, and keeps the revisions that they pin: docs/config/workloads.md. Gives the operator
-  # the right to read workloads, to change the pins of their pod templates, and to delete the stuck
-  # pod of a StatefulSet.
+  # the right to read workloads and the logs of pods, to change the pins of pod templates, and to delete
+  # the stuck pod of a StatefulSet.
   enabled: false
   # Add Rollout if Argo Rollouts is installed.
   kinds: [Deployment, StatefulSet, DaemonSet]

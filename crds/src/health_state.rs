@@ -137,6 +137,9 @@ pub struct HealthState {
     /// Earlier revisions keep the rules under which they began.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub judged_from: Option<i64>,
+    /// The digests of log lines that name a file, and that the old files gave too, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub usual_lines: Vec<String>,
 }
 
 /// The canary pods that a rollout has given up on, by their [`pod_id`].
@@ -391,6 +394,20 @@ pub struct RejectedContent {
         skip_serializing_if = "std::ops::Not::not"
     )]
     pub refuses_requests: bool,
+    /// What the logs have shown, if they have given the verdict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub logs: Option<LogVerdict>,
+}
+
+/// What later decisions need of a verdict by the logs. It has no text of a log.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct LogVerdict {
+    /// For a refused reload, the digests of the lines that have named a file.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub lines: BTreeSet<String>,
+    /// The errors or failed requests of an old pod in a minute.
+    pub usual_failures: u32,
 }
 
 /// Why the failure of a pod may say nothing about a change.

@@ -53,6 +53,13 @@ pub struct Rollout {
     #[schemars(length(min = 1, max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub gates: Vec<Gate>,
 
+    /// Lines that say nothing about a change when the logs of new and old pods are compared: those
+    /// that contain one of these texts. `*` stands for any text, and alone turns the comparison
+    /// off.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(min = 1, max = 32), inner(length(min = 1, max = 256)), extend("x-kubernetes-list-type" = "atomic"))]
+    pub ignore_logs: Vec<String>,
+
     /// How many pods may reject a revision or fail with it: a number, or a percentage of the pods
     /// that read this config, rounded down. By default 20% with Immediate, and otherwise 0. With
     /// Quorum, it applies after the publication, and votes do not count towards it. 100% keeps a
@@ -86,6 +93,9 @@ pub enum OnChange {
 impl Rollout {
     /// The name of the health gate that every config gets. The schema denies it to users.
     pub const DEFAULT_GATE: &str = "podsReady";
+
+    /// The name of the gate that compares the logs of the pods. The schema denies it to users too.
+    pub const LOG_GATE: &str = "podLogs";
 
     /// Whether this is a Canary without steps of its own.
     #[must_use]

@@ -70,7 +70,7 @@ pub struct DistributedConfigStatus {
 
     /// The last check of each gate other than podsReady. It stays after the rollout.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 10), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    #[schemars(length(max = 11), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub gates: Vec<GateStatus>,
 
     /// The answers for `kubectl quorate gates`, while the annotation quorate.io/try-gates exists.
@@ -223,6 +223,9 @@ pub struct GateStatus {
     /// Why the check says nothing about the revision. The rollout goes on as if it had passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub inconclusive: Option<String>,
+    /// What deserves a look, although the check has passed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// A certificate that pods have.

@@ -27,6 +27,7 @@ pub mod egress;
 pub mod gates;
 pub mod inventory;
 pub mod lock_reclaim;
+pub mod logs;
 mod namespace_limit;
 pub mod notify;
 pub mod observe;

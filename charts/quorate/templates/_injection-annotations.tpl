@@ -1,7 +1,7 @@
 {{/* Generated from libs/injection/src/annotations.rs, which says how. Do not edit. */}}
 
 {{- define "quorate.injection.table.names" -}}
-["config","path","containers","order","startup","port","user","group","group-as","memory-request","memory-limit","cpu-request","cpu-limit","volume-size","check-container","check-command","gate-command","check-writable","check-memory","check-memory-request","check-cpu-request","check-cpu-limit","check-exec","check-http","notify-exec","notify-http","notify-signal","notify-command","notify-delay","notify-interval","notify-failure","check-credentials","notify-credentials","hook-timeout","api","watches-files","tools-volume","revision","fencing-token","protect","stamp","copies","live","copied","settle-time","bake-time","gate-http","gate-metrics","labels"]
+["config","path","containers","order","startup","port","user","group","group-as","memory-request","memory-limit","cpu-request","cpu-limit","volume-size","check-container","check-command","gate-command","check-writable","check-memory","check-memory-request","check-cpu-request","check-cpu-limit","check-exec","check-http","notify-exec","notify-http","notify-signal","notify-command","notify-delay","notify-interval","notify-failure","check-credentials","notify-credentials","hook-timeout","api","watches-files","tools-volume","revision","fencing-token","protect","stamp","copies","live","copied","settle-time","bake-time","gate-http","gate-metrics","ignore-logs","labels"]
 {{- end }}
 
 {{- define "quorate.injection.table.families" -}}

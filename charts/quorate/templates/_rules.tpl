@@ -118,7 +118,8 @@
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
-# Keeps the end of a failed pod's log in a Secret, because a rollback deletes that pod.
+# Compares the logs of new and old pods. Keeps the end of a failed pod's log in a Secret, because a
+# rollback deletes that pod.
 - apiGroups: [""]
   resources: [pods/log]
   verbs: [get]

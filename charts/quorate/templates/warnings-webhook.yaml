@@ -44,7 +44,7 @@ webhooks:
       {{ $pod }}.?metadata.?labels[?'quorate.io/inject'].orValue('') == 'true' ||
       {{- end }}
       [dyn(object), {{ $pod }}].exists(holder, holder.?metadata.?labels[?'quorate.io/protect'].hasValue() ||
-      ['protect', 'protected', 'protection', 'live', 'copied', 'settle-time', 'bake-time', 'gate-http', 'gate-metrics', 'labels'].exists(name,
+      ['protect', 'protected', 'protection', 'live', 'copied', 'settle-time', 'bake-time', 'gate-http', 'gate-metrics', 'ignore-logs', 'labels'].exists(name,
       holder.?metadata.?annotations[?('quorate.io/' + name)].hasValue()))
 # Helm reads a config's status right after it has applied the config. This holds that write until the
 # status is about the ConfigMaps and Secrets of the same release.

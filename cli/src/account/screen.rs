@@ -3,7 +3,8 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use quorate_crds::{
-    Account, ChangeOutcome, DistributedConfig, PodGroup, PodVersion, WorkloadChange, WorkloadState,
+    Account, ChangeOutcome, DistributedConfig, PodGroup, PodVersion, Rollout, WorkloadChange,
+    WorkloadState,
 };
 use quorate_resolve::{failure::FailedContainer, workload::FieldChange};
 
@@ -145,7 +146,10 @@ impl Screen {
             .status
             .gates
             .iter()
-            .filter(|_| self.subject.workload.is_none() || style.wide);
+            // The cause or the trial says what the logs have shown.
+            .filter(|gate| {
+                style.wide || (self.subject.workload.is_none() && gate.name != Rollout::LOG_GATE)
+            });
         let configs =
             (account.configs.iter()).map(|config| format!("{}: {}", config.name, config.message));
         let dependents = (account.users.as_ref())

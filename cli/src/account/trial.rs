@@ -82,6 +82,9 @@ pub fn gate(gate: &GateStatus, now: Timestamp) -> String {
         gate.value.as_ref().map(|value| format!("value {value}")),
         gate.min.map(|min| format!("min {min}")),
         gate.max.map(|max| format!("max {max}")),
+        gate.warning
+            .as_ref()
+            .map(|warning| format!("but {warning}")),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }

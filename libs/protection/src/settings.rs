@@ -14,9 +14,10 @@ pub const OPERATOR_VERSION: &str = "quorate.io/operator-version";
 
 const GATE_METRICS: &str = "quorate.io/gate-metrics";
 
-/// The most sources in a list, and the most labels.
+/// The most sources in a list, the most labels, and the most lines to ignore.
 const MAX_SOURCES: usize = 64;
 const MAX_LABELS: usize = 16;
+const MAX_LINES: usize = 32;
 
 /// The longest path of a gate, and the longest key of a label.
 const MAX_PATH: usize = 2048;
@@ -122,6 +123,12 @@ fn field(name: &str, value: &str, pattern: &str) -> Option<([&'static str; 2], V
         let items: BTreeSet<_> = items.collect::<Option<_>>()?;
         (items.len() <= limit).then_some(items)
     };
+    let lines = || {
+        let texts = value.lines().map(str::trim).filter(|line| !line.is_empty());
+        let texts = texts.map(|text| matches(text, pattern).then_some(text));
+        let texts: Vec<_> = texts.collect::<Option<_>>()?;
+        (1..=MAX_LINES).contains(&texts.len()).then_some(texts)
+    };
     let span = || Some(json!(single()?.parse::<Span>().ok()?));
     Some(match name.strip_prefix("quorate.io/")? {
         "live" => (["workload", "live"], json!(list(MAX_SOURCES)?)),
@@ -129,6 +136,7 @@ fn field(name: &str, value: &str, pattern: &str) -> Option<([&'static str; 2], V
         "labels" => (["workload", "labels"], json!(labels(&list(MAX_LABELS)?)?)),
         "settle-time" => (["restart", "settleTime"], span()?),
         "bake-time" => (["rollout", "bakeTime"], span()?),
+        "ignore-logs" => (["rollout", "ignoreLogs"], json!(lines()?)),
         "gate-http" => (["rollout", "gates"], json!([gate(single()?)?])),
         _ => return None,
     })
@@ -185,6 +193,7 @@ mod tests {
             PROTECT: "releases", "quorate.io/bake-time": "5m", "quorate.io/settle-time": "1m",
             "quorate.io/live": "secret/b, configmap/a,secret/b,", "quorate.io/gate-http": "8080/ok?a=1",
             "quorate.io/labels": "team=shop, example.com/tier=",
+            "quorate.io/ignore-logs": "no relay, retrying\r\n\n  job * ended\n",
         });
         let settings = Settings::of(&json!({"metadata": {"annotations": own},
             "spec": {"template": {"metadata": {"annotations": of_pods}}}}));
@@ -199,7 +208,8 @@ mod tests {
                 "workload": {"kind": "Deployment", "name": "web", "releases": true, "copied": ["all"],
                     "live": ["configmap/a", "secret/b"], "labels": {"team": "shop", "example.com/tier": ""}},
                 "restart": {"settleTime": "1m"},
-                "rollout": {"bakeTime": "1m30s", "gates": [{"name": "http", "http": {"port": 8080, "path": "/ok?a=1"}}]},
+                "rollout": {"bakeTime": "1m30s", "ignoreLogs": ["no relay, retrying", "job * ended"],
+                    "gates": [{"name": "http", "http": {"port": 8080, "path": "/ok?a=1"}}]},
             })
         );
         serde_json::from_value::<DistributedConfigSpec>(spec).unwrap();
@@ -219,6 +229,9 @@ mod tests {
             ("gate-metrics", "70000/"),
             ("gate-metrics", "/metrics"),
             ("gate-http", "http://web/"),
+            ("ignore-logs", " \n"),
+            ("ignore-logs", &"x".repeat(257)),
+            ("ignore-logs", &"x\n".repeat(33)),
             ("labels", "team"),
             ("labels", "quorate.io/kind=head"),
         ] {

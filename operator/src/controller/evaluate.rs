@@ -73,6 +73,11 @@ pub(super) async fn decide_run(
                 gates::start(operator, config, (snapshot, &inputs), due);
             }
         }
+        if (decision.progress.as_ref()).is_some_and(|progress| progress.are_logs_due) {
+            crate::logs::start(operator, config, snapshot, desired.as_ref().ok(), &inputs);
+        } else {
+            store.drop_idle_readings(&key, inputs.now);
+        }
         if matches!(decision.action, Action::Relist) && !relisted && preliminary.is_none() {
             // This list comes first, since a pod leaves it by getting its files and reporting.
             if inputs.has_no_pod_for_steps() && may_hide_starting_pods(config) {

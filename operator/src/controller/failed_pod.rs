@@ -5,7 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::{AsyncReadExt, future::join_all};
+use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::{
     ByteString,
@@ -19,7 +19,8 @@ use quorate_client::{ApiError, found};
 use quorate_crds::{DistributedConfig, head::Head, names};
 use quorate_judge::{
     Key,
-    decide::{ApplyOutcome, BlockReason},
+    decide::{ApplyOutcome, BlockReason, facts::Times},
+    observed::health::Lifetime,
 };
 use quorate_resolve::{
     Sources,
@@ -29,7 +30,9 @@ use quorate_resolve::{
 use tokio::{task::spawn_blocking, time::timeout};
 
 use super::run::Run;
-use crate::{Operator, api::call, observe::pods, protection::is_reported_as_failing, revisions};
+use crate::{
+    Operator, api::call, logs, observe::pods, protection::is_reported_as_failing, revisions,
+};
 
 /// How long a rollback waits. A slower read goes on beside it, and may still find the pod.
 const ROLLBACK_DELAY: Duration = Duration::from_secs(2);
@@ -41,9 +44,17 @@ const LOG_TIME_LIMIT: Duration = Duration::from_secs(10);
 const MAX_LINES: i64 = 100;
 const MAX_READ_BYTES: u32 = 256 << 10;
 
-/// The hash of the content whose rollback or failed release the status does not show yet. A deploy
-/// tool may roll that release back, which deletes its pods too.
-fn newly_failed<'a>(config: &DistributedConfig, run: &'a Run) -> Option<&'a String> {
+/// What is kept of a failure.
+enum Failure {
+    /// The end of the log of this pod.
+    InPod(String),
+    /// These lines, by which the log of this pod has stopped the change.
+    Quoted(String, FailedContainer),
+}
+
+/// The revision and the hash of the content whose rollback or failed release the status does not
+/// show yet. A deploy tool may roll that release back, which deletes its pods too.
+fn newly_failed<'a>(config: &DistributedConfig, run: &'a Run) -> Option<(i64, &'a String)> {
     let head = run.snapshot.head()?;
     let state = &head.rollout_state;
     let shown = config.status.as_ref().and_then(|status| status.rolled_back);
@@ -51,7 +62,8 @@ fn newly_failed<'a>(config: &DistributedConfig, run: &'a Run) -> Option<&'a Stri
     let has_failed = matches!(run.outcome, ApplyOutcome::Blocked(BlockReason::Kept(_)));
     let is_new_failure =
         has_failed && config.spec.workload.is_some() && !is_reported_as_failing(config);
-    (rollback.map(|rollback| &rollback.hash)).or(is_new_failure.then_some(&head.hash))
+    (rollback.map(|rollback| (rollback.revision, &rollback.hash)))
+        .or(is_new_failure.then_some((head.revision, &head.hash)))
 }
 
 /// Keeps the log after a new failure. An error is only logged.
@@ -62,7 +74,7 @@ pub(super) async fn keep(
     sources: &Sources,
 ) {
     let snapshot = &run.snapshot;
-    let Some(hash) = newly_failed(config, run) else {
+    let Some((revision, hash)) = newly_failed(config, run) else {
         return;
     };
     let inputs = pods::rollout_inputs(&operator.store, config, snapshot);
@@ -80,8 +92,19 @@ pub(super) async fn keep(
     let worst = tried
         .chain(harmed)
         .max_by_key(|pod| (!pod.terminating, !pod.ready, pod.health.crashes()));
-    let Some(pod) = worst else {
-        return;
+    let worst = last_ended(operator, config).or(worst.map(|pod| pod.name.clone()));
+    let quotes = operator.store.log_quotes(&Key::of(&**config));
+    let failure = match (inputs.logs.culprit(revision).zip(quotes), worst) {
+        (Some((container, quotes)), _) => Failure::Quoted(
+            container.pod.clone(),
+            FailedContainer {
+                name: container.name.clone(),
+                message: String::new(),
+                log: quotes.0,
+            },
+        ),
+        (None, Some(pod)) => Failure::InPod(pod),
+        (None, None) => return,
     };
     let account =
         (operator.store.account(&Key::of(&**config))).filter(|_| config.spec.workload.is_none());
@@ -100,13 +123,25 @@ pub(super) async fn keep(
         revisions: snapshot.log.keys().copied().collect(),
         template: (inputs.workload.as_ref()).map(|workload| workload.template.digest()),
     };
-    let (pod, hash) = (pod.name.clone(), hash.clone());
+    let hash = hash.clone();
     let task = tokio::spawn(async move {
-        if let Err(error) = Box::pin(keeper.keep(&pod, &hash)).await {
-            tracing::info!(config = %Key::of(&*keeper.config), pod, %error, "the log of a failed pod is not kept");
+        if let Err(error) = Box::pin(keeper.keep(failure, &hash)).await {
+            tracing::info!(config = %Key::of(&*keeper.config), %error, "the log of a failed pod is not kept");
         }
     });
     let _ = timeout(ROLLBACK_DELAY, task).await;
+}
+
+/// The name of a pod that has just ended in the phase Failed. The table of pods has it only until
+/// the rollback.
+fn last_ended(operator: &Operator, config: &DistributedConfig) -> Option<String> {
+    let is_fresh = |pod: &quorate_judge::observed::Pod| {
+        let ended_at = pod.health.ends().map(|end| end.seen_at).max();
+        pod.health.lifetime == Lifetime::Failed
+            && ended_at >= Some(pod.health.listed_at - Times::GRACE)
+    };
+    let mut pods = operator.store.pods(&Key::of(config)).into_iter();
+    pods.find(is_fresh).map(|pod| pod.name)
 }
 
 struct Keeper {
@@ -122,7 +157,27 @@ struct Keeper {
 }
 
 impl Keeper {
-    async fn keep(&self, name: &str, hash: &str) -> Result<(), ApiError> {
+    async fn keep(&self, failure: Failure, hash: &str) -> Result<(), ApiError> {
+        let (name, containers) = match failure {
+            Failure::Quoted(pod, lines) => (pod, vec![lines]),
+            Failure::InPod(pod) => {
+                let containers = self.failed_containers(&pod).await?;
+                (pod, containers)
+            }
+        };
+        if containers.is_empty() {
+            return Ok(());
+        }
+        let failed = FailedPod {
+            hash: hash.to_owned(),
+            template: self.template.clone(),
+            name,
+            containers: self.redacted(containers).await?,
+        };
+        self.store(&failed).await
+    }
+
+    async fn failed_containers(&self, name: &str) -> Result<Vec<FailedContainer>, ApiError> {
         let pods: Api<Pod> =
             Api::namespaced(self.client.clone(), &Key::of(&*self.config).namespace);
         let pod = found(call(|| format!("get Pod {name}"), pods.get(name)).await)?;
@@ -132,16 +187,7 @@ impl Keeper {
         let read = suspects(&statuses).map(|status| self.last_words(&pods, name, status));
         let mut containers = join_all(read).await;
         containers.retain(|container| !container.is_silent());
-        if containers.is_empty() {
-            return Ok(());
-        }
-        let failed = FailedPod {
-            hash: hash.to_owned(),
-            template: self.template.clone(),
-            name: name.to_owned(),
-            containers: self.redacted(containers).await?,
-        };
-        self.store(&failed).await
+        Ok(containers)
     }
 
     /// Takes the present, the earlier and the rejected values of Secrets out of the texts.
@@ -231,17 +277,9 @@ async fn read_log(
         previous,
         since_time,
         tail_lines: Some(MAX_LINES),
-        limit_bytes: Some(MAX_READ_BYTES.into()),
         ..LogParams::default()
     };
-    let stream = pods.log_stream(pod, &params).await?;
-    let (mut bounded, mut log) = (Box::pin(stream.take(MAX_READ_BYTES.into())), Vec::new());
-    let read = bounded.read_to_end(&mut log).await;
-    // Kubelet sends this with the status 200 when the container has been removed.
-    if log.starts_with(b"unable to retrieve container logs for ") {
-        log.clear();
-    }
-    read.map(|_| log).map_err(kube::Error::ReadEvents)
+    logs::bounded(pods, pod, params, MAX_READ_BYTES).await
 }
 
 fn secret(config: &DistributedConfig, failed: &FailedPod) -> Secret {
@@ -333,7 +371,10 @@ mod tests {
             sources,
             revisions: Vec::new(),
         };
-        keeper.keep("web-1", "sha256:1").await.unwrap();
+        keeper
+            .keep(Failure::InPod("web-1".into()), "sha256:1")
+            .await
+            .unwrap();
         let data = stored.lock().take().and_then(|secret| secret.data);
         let failed = data.map(|data| serde_json::from_slice(&data[failure::KEY].0).unwrap());
         let containers = failed.map(|failed: FailedPod| failed.containers);

@@ -220,6 +220,8 @@ pub(super) async fn write_status(
         let of_health =
             (inputs.as_ref()).and_then(|inputs| report.health_warning(&newest, inputs, now));
         events.extend(of_health);
+        let account = &report.told.account;
+        events.extend((inputs.as_ref()).and_then(|of| status::noise_event(&newest, account, of)));
         events.extend(report.state_event(operator, &newest, now));
         events.extend(report.warnings(&newest, now));
         events.extend(

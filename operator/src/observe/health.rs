@@ -239,6 +239,7 @@ pub(super) fn read(
     }
     mark_finished_runs(&mut health, status.is("Ready"));
     ends::add_eviction(&mut health, status);
+    ends::add_failure(&mut health, metadata, status);
     health.incidents.sort_by_key(|incident| incident.from);
     health.start = start::read(spec, status, &health);
     health

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, GateStatus, RestartStatus, Strategy};
+use quorate_crds::{DistributedConfig, GateStatus, RestartStatus, Rollout, Strategy};
 use quorate_judge::{
     decide::{
         facts::{Runs, proofs, rollout_of},
@@ -66,8 +66,8 @@ fn add_well_at(pod: &mut Pod, snapshot: &HeadSnapshot) {
         .filter(|at| pod.health.created_at < *at);
 }
 
-/// The revision that an evicted pod had, if that is known and can still matter.
-pub(super) fn before_eviction(
+/// The revision that a failed pod had, if that is known and can still matter.
+pub(super) fn before_failure(
     pod: &mut Pod,
     report: Option<&ReplicaReport>,
     snapshot: &HeadSnapshot,
@@ -104,6 +104,7 @@ pub(super) fn gate_failures(
     // A check in the second in which the step began may be one of the step before.
     let shown = config.status.iter().flat_map(|status| &status.gates);
     shown
+        .filter(|shown| shown.name != Rollout::LOG_GATE)
         .filter(|shown| shown.failures > 0 && shown.checked_at.0 > since)
         .map(|shown| (shown.name.clone(), state(shown)))
         .collect()

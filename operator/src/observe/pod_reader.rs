@@ -57,7 +57,7 @@ impl<'a> PodReader<'a> {
         {
             pod.health.origin = Some(Box::new(fixed_content::origin(object, &pin)));
         }
-        if pod.health.lifetime == Lifetime::Evicted {
+        if pod.health.lifetime == Lifetime::Failed {
             return Some(pod);
         }
         pod.health.code = Some(health::code(&object.spec));

@@ -24,8 +24,8 @@ pub(super) fn of(
     let knows_workload = workload.is_some() == config.spec.workload.is_some();
     let row = |mut pod: Pod| {
         let report = reports.get(&pod.uid);
-        let runs = if pod.health.lifetime == Lifetime::Evicted {
-            past::before_eviction(&mut pod, report, snapshot, workload)?
+        let runs = if pod.health.lifetime == Lifetime::Failed {
+            past::before_failure(&mut pod, report, snapshot, workload)?
         } else if pod.health.origin.is_none() {
             follows(&pod, report, config, snapshot).then_some(Runs::Files)?
         } else if knows_workload {

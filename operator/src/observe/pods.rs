@@ -31,7 +31,7 @@ use quorate_judge::{
     },
     observed::{
         Assessment, Checks, Delivery, HeadSnapshot, ObservedCandidate, ObservedHead, Part, Pod,
-        health::Lifetime, target_of,
+        health::Lifetime, is_generated, target_of,
     },
 };
 use tokio::time::Instant;
@@ -48,10 +48,7 @@ use super::{
 };
 use crate::{
     api::call,
-    store::{
-        StepState, Store, VolumePod,
-        protections::{Turn, is_generated},
-    },
+    store::{StepState, Store, VolumePod, protections::Turn},
 };
 
 /// How long it counts that no pod reported. Pods that start later may report before the watch shows
@@ -154,6 +151,7 @@ pub fn rollout_inputs(
         template_changed_at: template_changed_at(store, config, snapshot),
         eligible_voters,
         gates: step_state.gates,
+        logs: store.logs(&key),
         baking_since: step_state.baking_since,
         control: RolloutControl::from_annotations(config.annotations()),
         preliminary: None,
@@ -446,10 +444,10 @@ async fn list_pods(
 /// The pod, unless it has ended. A Job's pod that has succeeded stays, since it may have run a
 /// candidate.
 pub(super) fn living_pod(pod: &PodObject, steps: &[Step], now: Timestamp) -> Option<Pod> {
-    read_pod(pod, steps, now).filter(|pod| pod.health.lifetime != Lifetime::Evicted)
+    read_pod(pod, steps, now).filter(|pod| pod.health.lifetime != Lifetime::Failed)
 }
 
-/// Like [`living_pod`], but a pod also stays for a while after an eviction for its own limits.
+/// Like [`living_pod`], but a pod also stays for a while after it has failed by its own fault.
 pub(super) fn read_pod(pod: &PodObject, steps: &[Step], now: Timestamp) -> Option<Pod> {
     let status = pod.status.clone().unwrap_or_default();
     let mut health = health::read((&pod.metadata, &pod.spec, &status), now.as_second());
@@ -462,12 +460,12 @@ pub(super) fn read_pod(pod: &PodObject, steps: &[Step], now: Timestamp) -> Optio
     let ended = matches!(status.phase.as_deref(), Some("Succeeded" | "Failed"));
     // Kubelet evicts a pod without deleting it.
     let is_leaving = pod.metadata.deletion_timestamp.is_some() || status.is("DisruptionTarget");
-    let is_evicted = health.lifetime == Lifetime::Evicted;
-    (!ended || is_evicted || has_succeeded && !steps.is_empty()).then(|| Pod {
+    let has_failed = health.lifetime == Lifetime::Failed;
+    (!ended || has_failed || has_succeeded && !steps.is_empty()).then(|| Pod {
         uid: pod.uid().unwrap_or_default(),
         name: pod.name_any(),
         ready: status.is("Ready"),
-        terminating: is_leaving || has_succeeded || is_evicted,
+        terminating: is_leaving || has_succeeded || has_failed,
         placement: Placement::for_steps(steps, pod.labels(), pod.spec.node_name.as_ref()),
         health,
         part: Part::default(),

@@ -22,10 +22,7 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::{withdrawal::withdraw, workload::Workload};
-use crate::{
-    Operator, api::call, apply::write_event, store::protections::is_generated,
-    workloads::template::digest_of_settings,
-};
+use crate::{Operator, api::call, apply::write_event, workloads::template::digest_of_settings};
 
 /// The pause after a pass, so that one pass covers many events.
 const BATCH_DELAY: Duration = Duration::from_millis(50);
@@ -126,7 +123,10 @@ impl Subject<'_> {
         let configs: Vec<_> = keys.iter().filter_map(|key| store.config(key)).collect();
         let marks = self.state.marks;
         let asks = marks.asks(self.label);
-        match configs.iter().find(|config| is_generated(config)) {
+        match configs
+            .iter()
+            .find(|config| quorate_judge::observed::is_generated(config))
+        {
             Some(generated) if configs.len() > 1 => self.delete(generated).await,
             Some(generated) if !asks && !self.still_asks().await? => {
                 self.delete(generated).await?;

@@ -150,10 +150,14 @@ pub fn watch_pods(operator: &Arc<Operator>, config: &DistributedConfig, head: Op
             .amend(&key, |known| known.pod_watch = None);
     }
     let operator = Arc::downgrade(operator);
-    watch.start(move || {
-        if let Some(operator) = operator.upgrade() {
-            operator.store.queue.add_after(key.clone(), BATCH_DELAY);
+    watch.start(move |failed| {
+        let Some(operator) = operator.upgrade() else {
+            return;
+        };
+        if let Some(pod) = failed {
+            operator.store.pod_failed(&key, pod);
         }
+        operator.store.queue.add_after(key.clone(), BATCH_DELAY);
     });
 }
 

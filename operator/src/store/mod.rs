@@ -17,12 +17,14 @@ mod assessments;
 mod budget;
 pub mod counters;
 mod delivery;
+mod failed_pods;
 mod failures;
 mod heads;
 mod holds;
 mod inputs;
 mod inspections;
 mod list_pace;
+mod logs;
 mod milestone;
 pub mod outputs;
 pub mod pod_watch;
@@ -106,6 +108,8 @@ pub struct Store {
     pub assessments: Assessments,
     /// The turns to check gates, whose responses may take a megabyte each.
     pub gate_checks: NamespaceLimit<4>,
+    /// The turns to read the logs of pods.
+    pub log_reads: crate::logs::Turns,
     /// What the files of revisions are like.
     pub surveys: Surveys,
     /// The Secrets with the inputs of configs that have a Secret or an independent source.
@@ -172,9 +176,11 @@ struct ConfigEntry {
     replicas: BTreeMap<String, ReplicaReport>,
     listings: ActiveListings,
     pods: PodListing,
+    failed_pods: failed_pods::FailedPods,
     job_pods: Vec<jobs::JobPod>,
     counters: Option<Box<counters::Counters>>,
     step_state: Option<StepState>,
+    logs: Option<Box<logs::KnownLogs>>,
     /// The last trial of the gates, and whether another is running.
     gate_trial: (Option<Box<quorate_crds::GateTrial>>, bool),
     /// The versions of the sources behind some content, by its hash.

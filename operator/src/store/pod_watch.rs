@@ -40,8 +40,9 @@ impl PodWatch {
         }
     }
 
-    /// Starts the watch, unless it has been started. It calls `notify` after each event.
-    pub fn start(self: &Arc<Self>, notify: impl Fn() + Send + 'static) {
+    /// Starts the watch, unless it has been started. After each event it calls `notify`, with the
+    /// pod if that has failed.
+    pub fn start(self: &Arc<Self>, notify: impl Fn(Option<Pod>) + Send + 'static) {
         let (Some(mut events), watch) = (self.events.lock().take(), Arc::downgrade(self)) else {
             return;
         };
@@ -49,8 +50,10 @@ impl PodWatch {
             while let Some((name, pod)) = events.next().await
                 && let Some(watch) = watch.upgrade()
             {
+                let has_failed = |pod: &&Pod| pod.health.lifetime == Lifetime::Failed;
+                let failed = pod.as_ref().filter(has_failed).cloned();
                 watch.record(name, pod);
-                notify();
+                notify(failed);
             }
         };
         self.task
@@ -79,8 +82,8 @@ impl PodWatch {
         let as_of_now = |pod: &Pod| {
             let mut pod = pod.clone();
             pod.health.listed_at = now;
-            // An evicted pod stops counting after a while, without any event.
-            (pod.health.lifetime != Lifetime::Evicted).then_some(pod)
+            // A failed pod stops counting after a while, without any event.
+            (pod.health.lifetime != Lifetime::Failed).then_some(pod)
         };
         self.known.lock().0.values().map(as_of_now).collect()
     }

@@ -134,17 +134,6 @@ pub struct Protections {
     has_changed: Notify,
 }
 
-/// Whether the operator has created a config for an annotation or a label.
-#[must_use]
-pub fn is_generated(config: &DistributedConfig) -> bool {
-    config.spec.workload.as_ref().is_some_and(|workload| {
-        config.name_any() == workload.reference().config_name()
-            && (config.owner_references().iter()).any(|owner| owner.name == workload.name)
-            // Who applies a file of their own over it has made it theirs.
-            && !config.annotations().contains_key(quorate_resolve::LAST_APPLIED)
-    })
-}
-
 impl Protections {
     /// Records a config or its deletion. Returns the configs that may have begun or ceased to
     /// protect their workload, which need a run.
@@ -154,7 +143,7 @@ impl Protections {
                 uid: config.uid(),
                 workload: config.spec.workload.as_ref()?.reference(),
                 rank: (
-                    is_generated(config),
+                    quorate_judge::observed::is_generated(config),
                     config.creation_timestamp().map(|time| time.0),
                 ),
                 state: Protection::default(),

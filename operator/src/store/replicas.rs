@@ -363,6 +363,7 @@ impl Store {
         if listed.began.is_some_and(|at| at > began) {
             return;
         }
+        entry.failed_pods.complete(&mut pods);
         let before: BTreeMap<_, _> = listed
             .pods
             .iter()

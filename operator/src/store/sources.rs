@@ -246,7 +246,7 @@ impl Store {
         let of_config = |key: &Key| {
             let written = inner
                 .config(key)
-                .filter(|of| !super::protections::is_generated(of));
+                .filter(|of| !quorate_judge::observed::is_generated(of));
             SourceChange::of(&**written?, "DistributedConfig")
         };
         let of_source = |source: &SourceRef| match source.kind {

@@ -19,7 +19,7 @@ const BATCH_DELAY: Duration = Duration::from_millis(100);
 #[derive(Default)]
 pub(super) struct Workloads {
     /// Whether workloads are watched at all.
-    are_watched: bool,
+    pub(super) are_watched: bool,
     /// The watches whose first list is not complete, by namespace (`None` is all) and kind.
     unlisted: BTreeSet<(Option<String>, TemplateKind)>,
     /// When the last list of each kind began.

@@ -64,7 +64,7 @@ fn readiness(template: &Value) -> Option<Caveat> {
         return None;
     };
     let message = format!(
-        "{gap}, so a pod that runs but does not work counts as healthy: add a probe that makes a request, or a gate such as quorate.io/gate-http: 8080/health"
+        "{gap}, so a pod that runs but does not work counts as healthy unless its log shows it: add a probe that makes a request, or a gate such as quorate.io/gate-http: 8080/health"
     );
     Some(caveat(reason, message))
 }

@@ -16,6 +16,7 @@
 pub mod delivery;
 pub mod facts;
 pub mod independent;
+pub mod logs;
 mod next_head;
 mod parts;
 pub mod plan;
@@ -56,6 +57,7 @@ pub fn interpret(inputs: &mut RolloutInputs, spec: &DistributedConfigSpec, head:
     pods::unseen::stop_deadlines(inputs);
     if let Some(head) = head {
         pods::unseen::mark_lapses(inputs, head);
+        logs::forget_outdated(inputs, &rollout, head);
     }
 }
 

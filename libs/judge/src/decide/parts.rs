@@ -72,7 +72,7 @@ fn own_part(
     let is_shut_off = pod.health.origin.iter().any(|origin| origin.is_shut_off);
     let is_job = pod.health.lifetime != Lifetime::Service;
     match (&row.runs, head) {
-        (Runs::Ended { .. }, _) => Part::Evicted,
+        (Runs::Ended { .. }, _) => Part::Failed,
         (Runs::Nothing, _) if is_shut_off => Part::ShutOut,
         (Runs::Nothing, _) => Part::Unlisted,
         (Runs::Fixed(_), _) | (Runs::Files, None) => Part::Ordinary,

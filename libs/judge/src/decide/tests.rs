@@ -128,6 +128,7 @@ fn inputs() -> RolloutInputs {
         notified_revisions: BTreeMap::new(),
         eligible_voters: BTreeSet::new(),
         gates: BTreeMap::new(),
+        logs: crate::observed::logs::Logs::default(),
         baking_since: None,
         control: quorate_crds::RolloutControl::default(),
         changed_by: None,

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use kube_core::ObjectMeta;
+use kube_core::{ObjectMeta, ResourceExt};
 use quorate_crds::DistributedConfig;
 use quorate_resolve::{SourceKind, SourceRef};
 
@@ -82,4 +82,15 @@ pub fn target_of(config: &DistributedConfig) -> String {
         Some(of) => format!("{:?}/{} -n {namespace}", of.kind, of.name).to_lowercase(),
         None => format!("{name} -n {namespace}"),
     }
+}
+
+/// Whether the operator has created a config for an annotation or a label.
+#[must_use]
+pub fn is_generated(config: &DistributedConfig) -> bool {
+    config.spec.workload.as_ref().is_some_and(|workload| {
+        config.name_any() == workload.reference().config_name()
+            && (config.owner_references().iter()).any(|owner| owner.name == workload.name)
+            // Who applies a file of their own over it has made it theirs.
+            && !config.annotations().contains_key(quorate_resolve::LAST_APPLIED)
+    })
 }

@@ -282,8 +282,8 @@ pub enum Lifetime {
     Job,
     /// It has done its work.
     Succeeded,
-    /// Kubelet has ended it for exceeding its own limits.
-    Evicted,
+    /// It has ended for good, because it has exceeded its own limits or a container has failed.
+    Failed,
 }
 
 /// What the readiness of a pod shows, from least to most.

@@ -6,6 +6,7 @@ mod delivery;
 mod gates;
 pub mod health;
 pub mod jobs;
+pub mod logs;
 pub mod outputs;
 mod parts;
 pub mod peers;
@@ -23,7 +24,9 @@ mod versions;
 mod writes;
 
 pub use change_cause::change_cause;
-pub use configs::{AccessStatus, Family, Withheld, WithheldReason, config_ref, key_of, target_of};
+pub use configs::{
+    AccessStatus, Family, Withheld, WithheldReason, config_ref, is_generated, key_of, target_of,
+};
 pub use delivery::{Checks, Delivery, OutputPass};
 pub use gates::{Endpoints, GateError, GateResult, GateState, OldAnswers};
 pub use parts::{Part, Reception, Rights};

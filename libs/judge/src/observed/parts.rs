@@ -27,8 +27,8 @@ pub enum Part {
     ShutOut,
     /// It gets no files until the first pod of its restart has passed.
     Waiting,
-    /// Kubelet has ended it for exceeding its own limits.
-    Evicted,
+    /// It has ended for good, because it has exceeded its own limits or a container has failed.
+    Failed,
     /// It asks for the config, but has yet to report, or the selector does not have it.
     Unlisted,
 }
@@ -82,7 +82,7 @@ impl Rights {
             (Part::Away, Replacement)        => [Y,    N,     N,    Y,     Y,       N,    Y],
             (Part::ReplacedAway, _)          => [N,    N,     N,    N,     Y,       Y,    N],
             (Part::Standby, _)               => [N,    N,     N,    N,     N,       N,    Y],
-            (Part::Evicted, _)               => [N,    N,     N,    Y,     N,       N,    N],
+            (Part::Failed, _)                => [N,    N,     N,    Y,     N,       N,    N],
             (Part::ShutOut | Part::Waiting | Part::Unlisted, _) => [N; 7],
         };
         Self {

@@ -34,7 +34,8 @@ pub(super) fn statuses(
     };
     let own = &rollout_of(&config.spec).gates;
     let all = inputs.map_or(own.into(), |inputs| with_implied(own, inputs));
-    all.iter().filter_map(status).collect()
+    let of_logs = super::logs::status(config, shown, inputs);
+    all.iter().filter_map(status).chain(of_logs).collect()
 }
 
 /// Whether a check is about the change that the status shows. A failed check that outlasted its
@@ -74,6 +75,7 @@ pub fn gate_status(gate: &Gate, state: &GateState) -> Option<GateStatus> {
         max: query.and_then(|query| query.max),
         message,
         inconclusive,
+        warning: None,
     })
 }
 

@@ -1,12 +1,12 @@
 //! Says in a line what has judged a change, and what could not.
 
-use quorate_crds::{DistributedConfig, Gate, GateStatus, Strategy, head::Head};
+use quorate_crds::{DistributedConfig, Gate, GateStatus, Rollout, Strategy, head::Head};
 
 use super::{gates::statuses, health::was_judged};
 use crate::{
     decide::{
         facts::{RolloutInputs, proofs, rollout_of},
-        pods,
+        logs, pods,
         rollout::passed,
         verdict::implied_gates::with_implied,
     },
@@ -18,6 +18,8 @@ use crate::{
 struct Grounds {
     judges: Vec<String>,
     gaps: Vec<String>,
+    /// What deserves a look, although it has stopped nothing.
+    warning: Option<String>,
 }
 
 impl Grounds {
@@ -61,6 +63,10 @@ impl Grounds {
         for gate in gates.iter().filter(|gate| gate.pods_ready.is_none()) {
             grounds.add_gate(gate, checks.iter().find(|check| check.name == gate.name));
         }
+        if logs::is_implied(&rollout, inputs) {
+            let check = checks.iter().find(|check| check.name == Rollout::LOG_GATE);
+            grounds.add_logs(check, inputs);
+        }
         if passed::was_cut_short(head) {
             let gap = "the full bake time of its steps (it has cured failing pods)";
             grounds.gaps.push(gap.into());
@@ -95,7 +101,30 @@ impl Grounds {
         }
     }
 
+    fn add_logs(&mut self, check: Option<&GateStatus>, inputs: &RolloutInputs) {
+        let obstacle = match check {
+            _ if !inputs.logs.are_readable && inputs.workload.is_none() => {
+                Some("the operator may read it only with the Helm value workloads.enabled")
+            }
+            Some(check) => check.inconclusive.as_deref().or(check.message.as_deref()),
+            None => return,
+        };
+        match obstacle {
+            Some(reason) => self.gaps.push(format!("the log ({reason})")),
+            None => self.judges.push("the log".into()),
+        }
+        self.warning = check.and_then(|check| check.warning.clone());
+    }
+
+    /// A warning comes first, where a reader who looks only for "passed" sees it.
     fn line(&self) -> String {
+        match &self.warning {
+            Some(warning) => format!("{warning}; {}", self.judges_and_gaps()),
+            None => self.judges_and_gaps(),
+        }
+    }
+
+    fn judges_and_gaps(&self) -> String {
         let (judges, gaps) = (joined(&self.judges, "and"), joined(&self.gaps, "or"));
         match (self.judges.is_empty(), self.gaps.is_empty()) {
             (true, _) => format!("not judged by {gaps}"),

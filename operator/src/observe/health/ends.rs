@@ -9,8 +9,8 @@ use super::{Container, ContainerStatus, PodSpec, PodStatus, second};
 /// How long kubelet may take to act on a resize, beside the pod's grace period, in seconds.
 const RESIZE_DELAY: i64 = 60;
 
-/// How long an evicted pod counts, in seconds. It stays in the API until somebody deletes it.
-const EVICTION_AGE: i64 = 1200;
+/// How long a failed pod counts, in seconds. It stays in the API until somebody deletes it.
+const FAILURE_AGE: i64 = 1200;
 
 /// What a container does when one of its resources changes.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -58,7 +58,7 @@ pub(super) fn add_eviction(health: &mut PodHealth, status: &PodStatus) {
     let ends = containers().flat_map(ContainerStatus::ends);
     let ends = ends.filter_map(|end| second(end.finished_at.as_ref()));
     let at = ends.chain(health.transition).max();
-    let Some(at) = at.filter(|at| health.listed_at - at < EVICTION_AGE) else {
+    let Some(at) = at.filter(|at| health.listed_at - at < FAILURE_AGE) else {
         return;
     };
     let starts = containers().flat_map(ContainerStatus::starts);
@@ -76,5 +76,40 @@ pub(super) fn add_eviction(health: &mut PodHealth, status: &PodStatus) {
         until: Some(at),
         seen_at: health.listed_at,
     });
-    health.lifetime = Lifetime::Evicted;
+    health.lifetime = Lifetime::Failed;
+}
+
+/// Records the recent end of a pod in the phase Failed as a crash, if a container has run and
+/// failed, as one with `restartPolicy: Never` does. The containers of a pod that somebody ends may
+/// fail too, which says nothing about its content.
+pub(super) fn add_failure(health: &mut PodHealth, metadata: &ObjectMeta, status: &PodStatus) {
+    let is_ended_by_others = metadata.deletion_timestamp.is_some()
+        || status.is("DisruptionTarget")
+        || status.reason == "Evicted";
+    let has_failed = status.phase.as_deref() == Some("Failed");
+    if !has_failed || is_ended_by_others || health.lifetime != Lifetime::Service {
+        return;
+    }
+    let containers = || (status.container_statuses.iter()).chain(&status.init_container_statuses);
+    let is_last_run = |exit: &Exit| {
+        let own = containers().filter(|container| container.name == exit.container);
+        let mut ends = own.filter_map(|container| container.state.terminated.as_ref());
+        ends.any(|end| second(end.started_at.as_ref()) == Some(exit.started_at))
+    };
+    let is_fatal = |end: &&Incident| {
+        let is_recent = health.listed_at - end.from < FAILURE_AGE;
+        is_recent && (end.exit.as_ref()).is_some_and(|exit| exit.code != 0 && is_last_run(exit))
+    };
+    // Kubelet has ended the other containers after that one.
+    let Some(first) = health
+        .ends()
+        .filter(is_fatal)
+        .min_by_key(|end| end.from)
+        .cloned()
+    else {
+        return;
+    };
+    health.incidents.retain(|one| one.exit.is_none());
+    health.incidents.push(first);
+    health.lifetime = Lifetime::Failed;
 }

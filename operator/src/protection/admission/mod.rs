@@ -27,10 +27,7 @@ use serde_json::{Value, json};
 
 pub use super::copies::CopyError;
 use super::workload::Workload;
-use crate::{
-    api::call,
-    store::{Store, protections::is_generated},
-};
+use crate::{api::call, store::Store};
 
 /// Decides on the requests of one namespace.
 pub struct Admission<'a> {
@@ -69,7 +66,8 @@ impl Admission<'_> {
     ) -> ProtectedWorkload {
         let annotated = workload.settings.choices(&workload.reference, self.label());
         let has_annotations = annotated != ProtectedWorkload::from(workload.reference.clone());
-        let config = config.filter(|config| !is_generated(config) || !has_annotations);
+        let config = config
+            .filter(|config| !quorate_judge::observed::is_generated(config) || !has_annotations);
         (config.and_then(|config| config.spec.workload.clone())).unwrap_or(annotated)
     }
 

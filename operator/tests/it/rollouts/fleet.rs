@@ -321,6 +321,7 @@ impl Fleet {
             has_waiting_tool: false,
             protected: quorate_judge::decide::facts::ProtectedFacts::default(),
             refused: Vec::new(),
+            logs: quorate_judge::observed::logs::Logs::default(),
             victims: None,
             has_lost_pods: false,
             oldest_starting_pod: None,

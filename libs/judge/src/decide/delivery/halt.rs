@@ -3,7 +3,7 @@
 //! A *halt* is an ordinary stalled rollout: the wait is not lifted, so the old pods stay.
 //! Guarantees that nothing waits if the old pods had failed before the change, and none works.
 
-use quorate_crds::{FailedRelease, Stall, head::Head};
+use quorate_crds::{FailedRelease, Rollout, Stall, head::Head};
 
 use crate::{
     decide::{
@@ -54,6 +54,7 @@ pub fn next_stall(before: &Head, head: &Head, inputs: &RolloutInputs) -> Option<
         return known.cloned().map(Box::new);
     };
     let failing = inputs.gates.iter().filter(|(_, gate)| gate.failures > 0);
+    let of_logs = inputs.logs.harm().map(|_| Rollout::LOG_GATE.to_owned());
     let earlier = known.into_iter().flat_map(|known| &known.gates);
     Some(Box::new(Stall {
         code: code?.clone(),
@@ -65,6 +66,7 @@ pub fn next_stall(before: &Head, head: &Head, inputs: &RolloutInputs) -> Option<
             .map(|(name, _)| name)
             .chain(earlier)
             .cloned()
+            .chain(of_logs)
             .collect(),
     }))
 }

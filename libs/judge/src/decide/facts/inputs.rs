@@ -15,6 +15,7 @@ use super::{Defaults, PodRow, PodTable, Timeline, Times, Verdict, proofs};
 use crate::observed::{
     GateState, ObservedWorkload, Pod, RefusedPods, ReplicaReport, Sight, Succession,
     health::Lifetime,
+    logs::Logs,
     plain_pods::PlainPods,
     protections::{CopyObstacle, Guard},
 };
@@ -145,6 +146,8 @@ pub struct RolloutInputs {
     pub eligible_voters: BTreeSet<String>,
     /// The gate results of the current bake time, or else of the last one.
     pub gates: BTreeMap<String, GateState>,
+    /// What the logs of the pods have shown.
+    pub logs: Logs,
     /// When the step's bake time began.
     pub baking_since: Option<Timestamp>,
     /// The rollout commands in the config's annotations.

@@ -89,6 +89,8 @@ pub enum Rule {
     UpToDate,
     /// The desired content was rolled back earlier.
     RejectionRecalled,
+    /// The old files give a line of the log that was taken for a refusal.
+    UsualLinesLearned,
     /// Pods fail on the restored revision too, so a still older one is restored.
     OlderRevisionTried,
     /// A change that was rolled back is tried again.

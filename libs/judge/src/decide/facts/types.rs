@@ -196,6 +196,8 @@ pub struct Progress {
     pub awaits_gate: bool,
     /// The gates that are due to be checked.
     pub gates_due: Vec<String>,
+    /// Whether the logs of the pods are due to be read.
+    pub are_logs_due: bool,
     /// Whether the rollout is at a pause step.
     pub awaits_resume: bool,
     /// Whether the step chooses no pod yet, because a pod may be about to start on the candidate.

@@ -90,10 +90,10 @@ pub fn started<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<Exposure<'a>> 
     exposed.map(|of| exposure(&of.pod)).collect()
 }
 
-/// The pods that were evicted with a revision, for their own limits.
-fn evicted(revision: i64, inputs: &RolloutInputs) -> impl Iterator<Item = Exposure<'_>> {
-    let evicted = inputs.pods.playing(Part::Evicted);
-    evicted.filter_map(move |row| match row.runs {
+/// The pods that have ended for good with a revision, by their own fault.
+fn ended(revision: i64, inputs: &RolloutInputs) -> impl Iterator<Item = Exposure<'_>> {
+    let failed = inputs.pods.playing(Part::Failed);
+    failed.filter_map(move |row| match row.runs {
         Runs::Ended {
             revision: own,
             since,
@@ -192,7 +192,7 @@ pub fn of_candidate<'a>(
 ) -> Finding<'a> {
     let groups = Groups::of_candidate(active, inputs);
     let mut exposed = groups.new.clone();
-    exposed.extend(evicted(active.proposal.revision, inputs));
+    exposed.extend(ended(active.proposal.revision, inputs));
     let (began, newest) = (
         active.since.as_second(),
         exposed.iter().map(|pod| pod.since).max(),
@@ -237,7 +237,7 @@ pub fn of_head<'a>(rollout: &Rollout, head: &Head, inputs: &'a RolloutInputs) ->
             .get(&one.pod.uid)
             .is_none_or(|report| !report.is_stale())
     });
-    exposed.extend(evicted(head.revision, inputs));
+    exposed.extend(ended(head.revision, inputs));
     let timeline = inputs.timeline(rollout, head);
     let bake = bake_time_of_head(head, rollout.bake_time, &exposed, inputs);
     // The steps of a Canary have judged the incidents before the publication, so those incidents do

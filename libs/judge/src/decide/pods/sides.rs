@@ -134,7 +134,7 @@ impl Sides {
         let is_shared = finding.shared_failure().is_some() || gates().any(GateState::is_shared);
         let row = if old_failing_for.is_some() && (is_shared || tried.is_none()) {
             Row::Outage
-        } else if finding.is_suspect() || gates().any(fails) {
+        } else if finding.is_suspect() || gates().any(fails) || inputs.logs.harm().is_some() {
             Row::Failing
         } else if is_shared {
             Row::Outage

@@ -84,14 +84,14 @@ impl Starts {
         };
         if let Some(crash) = counted().rfind(|incident| incident.exit.is_some()) {
             let unusual = self.unusual_crashes(pod);
-            let is_evicted = health.lifetime == Lifetime::Evicted;
+            let has_ended = health.lifetime == Lifetime::Failed;
             let has_crashed_at_work = follows_readiness(crash) && unusual > 0;
             // Kubelet repeats a failed start at once, so the second crash costs no time.
             let cannot_start = !pod.ready
                 && !health.start.has_ready_containers
                 && unusual > 1
                 && !has_only_crashed_early(pod);
-            if is_evicted || has_crashed_at_work || cannot_start {
+            if has_ended || has_crashed_at_work || cannot_start {
                 return whole_life.failure(&[crash]);
             }
         }

@@ -139,7 +139,7 @@ impl<'a> Trial<'a> {
     }
 
     fn crashes(&self, one: Exposure<'a>) -> usize {
-        if one.pod.health.lifetime == Lifetime::Evicted {
+        if one.pod.health.lifetime == Lifetime::Failed {
             1
         } else if one.is_judged_by_start() {
             usize::try_from(self.starts.unusual_crashes(one.pod)).unwrap_or_default()

@@ -74,6 +74,7 @@ impl<'a> Victims<'a> {
         let (damage, since) = (unready.map(|down| (Damage::Unready, down.seen_at)))
             .or(reload.map(|_| (Damage::Reload, self.at)))
             .or_else(|| Some((Damage::Gate, recheck?.failing_since?)))
+            .or_else(|| Some((Damage::Gate, self.inputs.logs.harmed_since(&pod.uid)?)))
             .or(health
                 .has_rejected_start
                 .then_some((Damage::Start, self.at)))?;

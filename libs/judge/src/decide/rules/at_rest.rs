@@ -12,6 +12,7 @@ use crate::{
             Action, BlockReason, Decision, DecisionInput, Desired, Extent, NoOpReason,
             RestoreReason, Rule, Verdict, rollout_of,
         },
+        logs,
         rejected_changes::{Comeback, RejectedChanges},
         rollout,
         verdict::{Case, comparisons, gates_after_rollback, offers, rejected, returns},
@@ -113,6 +114,7 @@ fn hold_rejected(case: &Case<'_>, desired: &Desired, rolled_back: &RolledBack) -
         &rejection,
         &[
             (Rule::VerdictStands, Rejection::judge_published),
+            (Rule::UsualLinesLearned, Rejection::learn_lines),
             (Rule::OlderRevisionTried, Rejection::try_older_revision),
             (Rule::ChangeReturns, Rejection::bring_back),
             (Rule::RejectionAmended, Rejection::amend),
@@ -145,6 +147,11 @@ impl Rejection<'_> {
             case.verdict_of_health()
         };
         Some(case.act_on(verdict?))
+    }
+
+    fn learn_lines(&self) -> Option<Action> {
+        let state = logs::with_usual_lines(self.case.head, self.case.inputs)?;
+        Some(Action::UpdateRollout(Box::new(state)))
     }
 
     fn try_older_revision(&self) -> Option<Action> {

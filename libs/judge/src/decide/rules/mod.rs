@@ -11,7 +11,7 @@ mod without_head;
 
 use super::{
     facts::{Action, Decision, DecisionInput, Rule},
-    releases,
+    logs, releases,
     rollout::bake,
 };
 
@@ -72,7 +72,7 @@ fn decide_content(context: &DecisionInput<'_>) -> Decision {
         Some(published) => at_rest::decide(context, published),
         None => without_head::action(context).by(Rule::NothingPublished),
     });
-    safeguards::apply(context, decision)
+    logs::follow(context, safeguards::apply(context, decision))
 }
 
 fn first_entry(context: &DecisionInput<'_>, entries: &[Entry]) -> Option<Decision> {

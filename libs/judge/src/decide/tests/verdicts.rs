@@ -3,6 +3,7 @@
 
 pub mod comparisons;
 mod evidence;
+mod logs;
 mod missing_copies;
 mod pace;
 mod plain_pods;

@@ -68,6 +68,13 @@ impl GateResults {
     }
 }
 
+fn log_verdict(inputs: &RolloutInputs) -> Option<Verdict> {
+    Some(Verdict {
+        cause: RollbackCause::Gate,
+        reason: format!("gate {}: {}", Rollout::LOG_GATE, inputs.logs.failure()?),
+    })
+}
+
 /// The gates of the rules that this revision must pass.
 #[must_use]
 pub fn binding(rollout: &Rollout, revision: i64, inputs: &RolloutInputs) -> Vec<Gate> {
@@ -119,6 +126,8 @@ impl Bake<'_> {
                 .unmet
                 .extend(unmet.map(|reason| format!("gate {}: {reason}", gate.name)));
         }
+        // The logs can stop a change, and never make it wait.
+        results.failure = results.failure.or_else(|| log_verdict(inputs));
         results
     }
 

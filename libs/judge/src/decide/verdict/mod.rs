@@ -35,6 +35,7 @@ use super::{
         Action, DecisionInput, Desired, RestartOutcome, RolloutInputs, Times, Verdict, rollout_of,
     },
     pods::{self, Finding, Stage, rejections},
+    rejected_changes::is_secret,
 };
 
 pub use remedy::{Obstacle, Remedy};
@@ -89,6 +90,16 @@ impl<'a> Case<'a> {
             .iter()
             .flat_map(|desired| desired.bundle.files.values());
         files.any(|file| file.secret)
+    }
+
+    /// Whether a rollback keeps values of Secrets from the pods. A protected workload records that
+    /// for each source.
+    pub(super) fn holds_a_secret_back(&self) -> bool {
+        if self.inputs.workload.is_none() {
+            return self.withholds_secrets();
+        }
+        let mut sources = self.head.rollout_state.health.rejected_sources.iter();
+        sources.any(|source| !source.is_released && is_secret(source))
     }
 
     fn deadline(&self) -> i64 {

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ContentStanding as Standing, Doubt, PodSet, Proof, RejectedContent, ReplicaState, ReturnReason,
-    RollbackCause, RolledBack, Rollout, RolloutState, head::Head, pod_id,
+    ContentStanding as Standing, Doubt, LogVerdict, PodSet, Proof, RejectedContent, ReplicaState,
+    ReturnReason, RollbackCause, RolledBack, Rollout, RolloutState, head::Head, pod_id,
 };
 
 use super::{good::with_proof, implied_gates::has_failed_for_refusals};
@@ -90,6 +90,7 @@ impl Rollback<'_> {
             judges: self.judges(&rollback.hash),
             refuses_requests: self.cause == RollbackCause::Gate
                 && has_failed_for_refusals(self.inputs),
+            logs: self.log_verdict(state),
         };
         let health = &mut state.health;
         health.starts.retain(|known| known.hash != rollback.hash);
@@ -101,6 +102,17 @@ impl Rollback<'_> {
         health.victims = self.victims(&rollback.hash).filter(|_| heeds_health);
         health.interrupted = None;
         RejectedChanges::of(state).reject(rollback, new);
+    }
+
+    /// What the logs have shown, if they have given the verdict. A halted release is rolled back
+    /// later, perhaps by an operator that has not read them.
+    fn log_verdict(&self, state: &RolloutState) -> Option<LogVerdict> {
+        if self.cause != RollbackCause::Gate {
+            return None;
+        }
+        let mut halts = state.health.stall.iter();
+        let has_halted = halts.any(|stall| stall.gates.contains(Rollout::LOG_GATE));
+        (self.inputs.logs.verdict()).or_else(|| has_halted.then(LogVerdict::default))
     }
 
     /// The pod specs of the pods that have refused the content or failed with it. If the verdict

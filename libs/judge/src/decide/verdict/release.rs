@@ -263,7 +263,7 @@ impl Case<'_> {
             |exposure: &Exposure<'_>| self.still_fails(exposure.pod, due, sides.needed);
         let is_known = sides.row != Row::Outage || sides.old.had_failed;
         let is_due = inputs.now.as_second() >= due
-            && (new.iter().any(still_fails) || inputs.pods.playing(Part::Evicted).next().is_some());
+            && (new.iter().any(still_fails) || inputs.pods.playing(Part::Failed).next().is_some());
         self.tell(failure).filter(|_| is_known && is_due)
     }
 

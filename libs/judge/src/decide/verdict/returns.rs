@@ -290,8 +290,20 @@ impl<'a> Aftermath<'a> {
         // Refused content normally stays rejected. But a check may have refused a password that was
         // not valid yet, so content with Secrets may return.
         let is_open_to_doubt = has_secrets || !Traits::of(self.cause).is_refusal;
+        let fails_a_gate = fails_a_gate || self.old_password_floods();
         is_open_to_doubt
             && (failing.len() * 2 > heard || (one_is_enough && cannot_start) || fails_a_gate)
+    }
+
+    /// Whether an old pod's log floods while a Secret is withheld. Any outage floods it too, and
+    /// must not use up all tries within minutes, so each further try follows a longer pause.
+    fn old_password_floods(&self) -> bool {
+        let (inputs, excuses) = (self.case.inputs, self.rejected.excuses);
+        let age = inputs
+            .seconds_since(self.rejected.rollback.at)
+            .cast_signed();
+        let has_rested = excuses == 0 || age >= inputs.times.excuse(excuses);
+        inputs.logs.does_old_content_flood() && self.case.holds_a_secret_back() && has_rested
     }
 
     /// Whether a pod has failed since the rollback, and not by a stray crash or a brief outage.
@@ -321,8 +333,9 @@ impl<'a> Aftermath<'a> {
     fn may_excuse(&self) -> bool {
         let Case { head, inputs, .. } = self.case;
         let is_last = self.rejected.excuses >= LAST_EXCUSE - 1;
-        let is_down =
-            self.have_fixed_content() && inputs.pods.staying_fixed().all(|row| !row.pod.ready);
+        let is_down = self.have_fixed_content()
+            && (inputs.pods.staying_fixed().all(|row| !row.pod.ready)
+                || inputs.logs.does_old_content_flood());
         (!is_last || is_down) && replace::hindrance(head, inputs, self.starts.deadline).is_none()
     }
 
@@ -349,12 +362,28 @@ impl<'a> Aftermath<'a> {
             ),
             (
                 ReturnReason::GateRecovered,
-                self.has_outlasted_a_gate_failure() || self.has_a_successor_outlasted_one(),
+                self.has_outlasted_a_gate_failure()
+                    || self.has_a_successor_outlasted_one()
+                    || self.do_logs_clear_it(),
             ),
         ];
         let (reason, _) =
             (evidence.into_iter()).find(|(reason, holds)| *holds && allows(*reason))?;
         (self.are_all_well() && self.do_gates_allow_a_try()).then_some(reason)
+    }
+
+    /// Whether the old content has given what the logs were held against the change for: a flood
+    /// that is over now, or each line that was taken for a refusal.
+    fn do_logs_clear_it(&self) -> bool {
+        let Case { head, inputs, .. } = self.case;
+        let is_usual = |line| head.rollout_state.health.usual_lines.contains(line);
+        self.rejected.logs.as_ref().is_some_and(|verdict| {
+            if verdict.lines.is_empty() {
+                inputs.logs.is_outage_over()
+            } else {
+                verdict.lines.iter().all(is_usual)
+            }
+        })
     }
 
     /// Whether the time for a planned retry has come.

@@ -8,7 +8,7 @@ use quorate_crds::{
 use crate::{
     Key,
     decide::facts::{Traits, words::name_list},
-    observed::target_of,
+    observed::{is_generated, target_of},
     status::{health::DELIVERY, unstarted::way_to_start},
 };
 
@@ -163,6 +163,20 @@ impl<'a> Terms<'a> {
 
     pub fn command(&self, verb: &str) -> String {
         format!("`kubectl quorate {verb} {}`", self.target)
+    }
+
+    /// The end of the next step for a change that the logs have stopped.
+    pub fn if_lines_are_expected(&self) -> String {
+        let setting = if is_generated(self.config) {
+            "the workload's annotation quorate.io/ignore-logs"
+        } else {
+            "the config's list spec.rollout.ignoreLogs"
+        };
+        format!(
+            "; if the lines of the log are expected, put a part of them into {setting}, and then \
+             run {}",
+            self.command("retry")
+        )
     }
 }
 
@@ -397,6 +411,9 @@ pub(super) fn after_rollback(
              spec.rollout.gates of dcfg/{}, and then run {retry}",
             Key::of(config).name
         );
+    }
+    if rejected.is_some_and(|rejected| rejected.logs.is_some()) && advice == Advice::Correct {
+        next += &terms.if_lines_are_expected();
     }
     if rejected.is_some_and(|rejected| {
         rejected.retry_at.is_some() || rejected.standing == ContentStanding::Withdrawn

@@ -121,3 +121,44 @@ fn each_workload_counts_by_itself() {
         assert_eq!(trial.judge().is_grave(), is_grave, "{case}");
     }
 }
+
+#[test]
+fn a_pod_that_a_container_has_failed_has_crashed() {
+    let disrupted = json!([{"type": "DisruptionTarget", "status": "True"}]);
+    #[rustfmt::skip]
+    let cases = [
+        ("a failed container", "/status/phase", json!("Failed"), true),
+        ("a deleted pod", "/metadata/deletionTimestamp", json!(time(1049)), false),
+        ("a drained pod", "/status/conditions", disrupted, false),
+        ("the pod of a Job", "/spec/restartPolicy", json!("Never"), false),
+        ("a lost container", "/status/initContainerStatuses/0/state/terminated/reason", json!("ContainerStatusUnknown"), false),
+        ("a pod that its node has refused", "/status/initContainerStatuses", json!([]), false),
+    ];
+    for (case, field, value, has_crashed) in cases {
+        let end = |code, at| json!({"terminated": {"exitCode": code, "reason": "Error", "startedAt": time(1040), "finishedAt": time(at)}});
+        let mut object = json!({
+            "metadata": {"name": "a", "deletionTimestamp": null},
+            "spec": {"restartPolicy": "Always", "containers": [{"name": "app"}],
+                "initContainers": [{"name": "check", "restartPolicy": "Never"}, {"name": "proxy", "restartPolicy": "Always"}]},
+            "status": {"phase": "Failed", "conditions": [], "initContainerStatuses": [
+                {"name": "check", "state": end(3, 1050)}]},
+        });
+        if has_crashed {
+            let statuses = object["status"]["initContainerStatuses"].as_array_mut();
+            (statuses.unwrap()).push(json!({"name": "proxy", "state": end(143, 1052)}));
+        }
+        *object.pointer_mut(field).unwrap() = value;
+        let pod = read_pod(&serde_json::from_value(object).unwrap(), &[], time(1100));
+        let exits = pod.iter().flat_map(|pod| pod.health.ends());
+        let exits: Vec<_> = exits.filter_map(|end| end.exit.as_ref()).collect();
+        let exits: Vec<_> = exits
+            .iter()
+            .map(|exit| (&*exit.container, exit.code))
+            .collect();
+        assert_eq!(
+            exits,
+            Vec::from_iter(has_crashed.then_some(("check", 3))),
+            "{case}"
+        );
+    }
+}

@@ -65,6 +65,7 @@ pub struct Shop {
     pub has_waiting_tool: bool,
     pub pods_have_earlier_code: bool,
     pub gates: BTreeMap<String, GateState>,
+    pub logs: crate::observed::logs::Logs,
     pub facts: ProtectedFacts,
     /// The further pods that a halt keeps from running.
     pub shut_out: Vec<Pod>,
@@ -128,6 +129,7 @@ impl Shop {
             has_waiting_tool: false,
             pods_have_earlier_code: false,
             gates: BTreeMap::new(),
+            logs: crate::observed::logs::Logs::default(),
             facts: ProtectedFacts::default(),
             shut_out: Vec::new(),
             amend: |_| {},
@@ -329,6 +331,7 @@ impl Shop {
             control: self.control,
             has_waiting_tool: self.has_waiting_tool,
             gates: self.gates.clone(),
+            logs: self.logs.clone(),
             now: time(self.now),
             ..inputs()
         };

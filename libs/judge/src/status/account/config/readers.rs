@@ -271,6 +271,10 @@ fn answer(report: &ReplicaReport, subject: Option<&String>) -> Option<&'static s
 
 /// The pod whose log says most about the failure of a revision.
 pub(super) fn witness(revision: i64, inputs: &RolloutInputs) -> Option<Box<Witness>> {
+    // The operator has kept the lines that matter, which the end of a log would hide.
+    if inputs.logs.culprit(revision).is_some() {
+        return None;
+    }
     let involved = inputs.reporting().filter_map(|(pod, report)| {
         let rejects = report.state == ReplicaState::Rejected && report.revision == Some(revision);
         let refused_by = rejects.then(|| report.reload.refused_by.unwrap_or(Refuser::Check));

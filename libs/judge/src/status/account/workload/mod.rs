@@ -20,7 +20,7 @@ use quorate_crds::{
     Account, BakeProgress, ChangeOutcome, ChangedSource, DistributedConfig, PinEffect, PodVersion,
     RestartState, RestartStatus, WorkloadChange, WorkloadState, head::Head,
 };
-use quorate_resolve::Problems;
+use quorate_resolve::{Problems, workload::Live};
 
 use self::changes::Changes;
 pub use self::{
@@ -110,7 +110,10 @@ impl Facts<'_> {
             next: release::next_step(self, &reading, subject),
             way_back: (release::brought_template(self, subject) && !is_return)
                 .then(|| release::way_back(self, subject)),
-            judged: self.judged(state, subject),
+            judged: [self.judged(state, subject), self.lack_of_sources(state)]
+                .into_iter()
+                .flatten()
+                .reduce(|judged, lack| format!("{judged}; {lack}")),
             bake: (state == WorkloadState::Trying).then(|| self.bake()),
             desired: count(self.workload.state.desired),
             pods,
@@ -249,6 +252,19 @@ impl Facts<'_> {
         } else {
             "no pod was watched with it for a bake time"
         }
+    }
+
+    /// Says so if protection has nothing to protect, as for a controller that reads its ConfigMap
+    /// through the API. "Up to date" would otherwise seem to speak for an edit of that ConfigMap.
+    fn lack_of_sources(&self, state: WorkloadState) -> Option<String> {
+        let live = &self.findings.sources.as_ref()?.live;
+        let is_untried = |source| live.get(source).is_some_and(|why| *why != Live::Delivered);
+        let has_none = self.configs.is_empty() && self.workload.uses.keys().all(is_untried);
+        (has_none && state == WorkloadState::Stable).then(|| {
+            "no edit is tried, because the pods mount no protected ConfigMap or Secret, and get no \
+             variable from one"
+                .into()
+        })
     }
 
     fn judged(&self, state: WorkloadState, change: Option<&WorkloadChange>) -> Option<String> {

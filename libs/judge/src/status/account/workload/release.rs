@@ -1,7 +1,7 @@
 //! Adapts the next step to a workload's release, and says which commands have an effect.
 
 use kube_core::ResourceExt;
-use quorate_crds::{Account, WorkloadAction, WorkloadChange, WorkloadKind, WorkloadState};
+use quorate_crds::{Account, Rollout, WorkloadAction, WorkloadChange, WorkloadKind, WorkloadState};
 
 use super::Facts;
 use crate::{
@@ -39,7 +39,9 @@ pub(super) fn next_step(
         target, way_back, ..
     } = &terms;
     let brought_template = brought_template(facts, change);
-    let or_recreate = if may_have_met_a_lock(facts, reading) {
+    let other_way = if was_stopped_by_logs(facts, reading) {
+        terms.if_lines_are_expected()
+    } else if may_have_met_a_lock(facts, reading) {
         format!(
             "; if two pods cannot run at once, as on a locked volume, set the strategy Recreate \
              and run {}",
@@ -67,9 +69,9 @@ pub(super) fn next_step(
                 .to_owned()
         }
         Advice::Correct if brought_template => {
-            format!("correct the release, or {way_back}{or_recreate}")
+            format!("correct the release, or {way_back}{other_way}")
         }
-        Advice::Correct | Advice::Inspect(Some(_)) => advice.next_step(&terms) + &or_recreate,
+        Advice::Correct | Advice::Inspect(Some(_)) => advice.next_step(&terms) + &other_way,
         Advice::FindOutage if facts.is_baking() && halt::is_possible(facts.head, facts.inputs) => {
             format!(
                 "look for an outage of a database or another dependency, or run {} if this change \
@@ -98,6 +100,18 @@ pub(super) fn next_step(
         ),
         _ => advice.next_step(&terms),
     })
+}
+
+/// Whether the logs have given the verdict that the state is about.
+fn was_stopped_by_logs(facts: &Facts<'_>, reading: &Reading) -> bool {
+    let state = &facts.head.rollout_state;
+    if reading.about == About::Rejected {
+        let rejected = (state.rolled_back.as_ref()).and_then(|last| state.rejected(&last.hash));
+        return rejected.is_some_and(|rejected| rejected.logs.is_some());
+    }
+    let stall = proofs::owed(facts.head, facts.inputs.code());
+    let has_halted = stall.is_some_and(|stall| stall.gates.contains(Rollout::LOG_GATE));
+    reading.about == About::Current && (has_halted || facts.inputs.logs.harm().is_some())
 }
 
 /// Names the sources of a change. A password that was rolled back with the change, and has since
