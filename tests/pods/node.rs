@@ -2,7 +2,9 @@
 //! applications are pods. All tests share one cluster in turns, since most of them disrupt it.
 
 mod defaults;
+mod failed_pods;
 mod limits;
+mod log_gate;
 mod logs;
 mod migration;
 mod nodes;
