@@ -60,6 +60,7 @@ enum Mechanism {
     Health,
     Gate,
     ErrorRate,
+    Log,
     Command,
 }
 
@@ -108,6 +109,7 @@ impl Drill {
             Mechanism::Health => ("gate podsReady", 1),
             Mechanism::Gate => ("gate site", 1),
             Mechanism::ErrorRate => ("gate errorRate", 1),
+            Mechanism::Log => ("gate podLogs", 1),
         };
         let reason = rollback.unwrap_or_else(|| "it was published".into());
         ensure!(

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 use crate::{
     history::{Activity, Status},
     load::Load,
+    logs::Logs,
     manifests::{self, APP, Version},
     scenario::{
         Application, Content, DatabaseUse, Defect, Flaw, Kind, Releases, Role, Scenario, SourceUse,
@@ -53,13 +54,36 @@ pub enum Part {
     Burst,
     /// A release of all Deployments at once. Of the protected ones, every tenth is bad.
     Releases,
+    /// Those releases with the default bake time, with and without the comparison of logs. Each pod
+    /// logs 20 lines a second.
+    Logs,
+    /// The same for pods that log 10 MB a second.
+    BusyLogs,
+}
+
+impl Part {
+    /// The lines that each pod logs in a second.
+    const fn log_rate(self) -> Option<u32> {
+        match self {
+            Self::Logs => Some(20),
+            Self::BusyLogs => Some(100_000),
+            Self::Source | Self::Burst | Self::Releases => None,
+        }
+    }
 }
 
 /// Prints the results of these parts for this many workloads or pods.
 pub async fn measure(site: &Site, size: usize, parts: &[Part]) -> Result<()> {
     let scenario = scenario();
     for part in parts {
-        for (name, is_protected) in [("plain", false), ("protected", true)] {
+        let (_logs, rows) = match part.log_rate() {
+            Some(rate) => (
+                Some(Logs::serve(site, rate).await?),
+                [("ignored", true, Some("*")), ("compared", true, Some(""))],
+            ),
+            None => (None, [("plain", false, None), ("protected", true, None)]),
+        };
+        for (name, is_protected, ignored_lines) in rows {
             let name = format!("{part:?}-{name}").to_lowercase();
             let mut crowd = Crowd {
                 twin: Twin::create(site, &scenario, &name).await?,
@@ -70,7 +94,9 @@ pub async fn measure(site: &Site, size: usize, parts: &[Part]) -> Result<()> {
             let result = match part {
                 Part::Source => crowd.shared_source().await?,
                 Part::Burst => crowd.burst().await?,
-                Part::Releases => crowd.releases().await?,
+                Part::Releases | Part::Logs | Part::BusyLogs => {
+                    crowd.releases(site, ignored_lines).await?
+                }
             };
             println!("{name}: {result}");
             crowd.remove().await?;
@@ -129,12 +155,18 @@ impl Crowd<'_> {
         Ok(format!("{with_copy} of {} pods have a copy", self.size))
     }
 
-    async fn releases(&mut self) -> Result<String> {
+    /// With `ignored_lines`, the releases get that annotation and the default bake time.
+    async fn releases(&mut self, site: &Site, ignored_lines: Option<&str>) -> Result<String> {
         let (workloads, client) = (self.size, self.twin.namespace.client.clone());
         self.size *= REPLICAS;
         self.create(workloads, REPLICAS).await?;
         let bad = if self.is_protected { workloads / 10 } else { 0 };
         let (before, began) = (Load::read(&client).await?, Instant::now());
+        let (cpu_before, _) = site.operator_usage().unwrap_or_default();
+        let annotations = match ignored_lines {
+            Some(texts) => json!({"quorate.io/bake-time": null, "quorate.io/ignore-logs": texts}),
+            None => json!({}),
+        };
         let good = Version {
             release: 1,
             ..Version::default()
@@ -144,7 +176,8 @@ impl Crowd<'_> {
                 defect: (number < bad).then_some(Defect::Image),
                 ..good
             });
-            let patch = json!({"spec": {"template": {"spec": {"containers": [{"name": APP, "image": image}]}}}});
+            let patch = json!({"metadata": {"annotations": annotations},
+                "spec": {"template": {"spec": {"containers": [{"name": APP, "image": image}]}}}});
             self.twin
                 .namespace
                 .patch(&format!("deployments/{APP}{number}"), &patch)
@@ -157,6 +190,7 @@ impl Crowd<'_> {
         }
         self.until_published(workloads - bad).await?;
         let (time, during) = (began.elapsed(), Load::read(&client).await?.since(&before));
+        let (cpu, peak) = site.operator_usage().unwrap_or_default();
         let arrived = Load::read(&client).await?;
         while began.elapsed() < time + AFTERMATH {
             self.step(began).await?;
@@ -167,10 +201,11 @@ impl Crowd<'_> {
             "a bad release has cost old pods"
         );
         Ok(format!(
-            "{} calls and {:.1} CPU seconds of the API server in {time:.0?}, and {} calls in the next {AFTERMATH:?}\n  during: {}\n  after: {}",
+            "{} calls and {:.1} CPU seconds of the API server in {time:.0?}, and {} calls in the next {AFTERMATH:?}\n  operator: {:.1} CPU seconds, at most {peak:.0} MiB\n  during: {}\n  after: {}",
             during.calls(),
             during.cpu_seconds,
             after.calls(),
+            cpu - cpu_before,
             during.most_frequent(),
             after.most_frequent()
         ))

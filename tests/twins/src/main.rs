@@ -15,6 +15,7 @@ mod guests;
 mod history;
 mod invariants;
 mod load;
+mod logs;
 mod manifests;
 mod play;
 mod pod;

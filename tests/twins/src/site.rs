@@ -182,6 +182,13 @@ impl Site {
         Ok(())
     }
 
+    /// Returns the CPU seconds that the operator has used, and its highest resident memory in MiB.
+    pub fn operator_usage(&self) -> Option<(f64, f64)> {
+        let operator = self.operator.lock();
+        let process = operator.process.as_ref()?;
+        process.cpu_seconds().zip(process.peak_mib())
+    }
+
     /// Returns how long the operator has been away since a time.
     pub fn absence_since(&self, since: Time) -> Duration {
         let operator = self.operator.lock();

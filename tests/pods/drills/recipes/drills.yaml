@@ -92,6 +92,20 @@
   change: {return content-type: return status 500 content-type}
   stoppedBy: ErrorRate
   headline: true
+- name: all requests fail, which only the log shows
+  recipe: haproxy
+  before:
+    "gates: [": "# ["
+    "mode http": "mode http\n      option httplog\n      log stdout format raw local0"
+  change:
+    http-request return content-type text/plain string one: "retries 0\n      server a 127.0.0.1:81"
+  stoppedBy: Log
+  headline: true
+- name: a refused login, which only the log shows
+  recipe: worker
+  change: {'login: "worker:made-up"': 'login: "worker:mistyped"'}
+  stoppedBy: Log
+  headline: true
 - name: crash late in the bake time
   recipe: nginx
   # The rate limit lets the first liveness probes pass. Only podsReady watches this pod.

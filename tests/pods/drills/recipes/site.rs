@@ -52,6 +52,16 @@ fn replaced(text: &str, replacements: &BTreeMap<String, String>) -> String {
         })
 }
 
+/// The manifest of a recipe. The worker has no page in the manual.
+fn manifest_of(recipe: &str) -> Result<String> {
+    if recipe == "worker" {
+        return Ok(include_str!("worker.yaml").to_owned());
+    }
+    let page = fs::read_to_string(root().join(format!("docs/recipes/{recipe}.md")))?;
+    let block = page.split("```").nth(1).context("no manifest")?;
+    Ok(block.trim_start_matches("yaml").to_owned())
+}
+
 /// Whether a pod became ready in an earlier second. Kubelet reports whole seconds, so a pod that
 /// gets a change within the same one is not known to have been healthy before it.
 fn was_ready_before(pod: &Value) -> bool {
@@ -97,9 +107,7 @@ impl<'a> Site<'a> {
 
     /// Applies a recipe, and waits for its pods.
     pub fn deploy(&mut self, drill: &Drill, is_quick: bool) -> Result<()> {
-        let page = fs::read_to_string(root().join(format!("docs/recipes/{}.md", drill.recipe)))?;
-        let block = page.split("```").nth(1).context("no manifest")?;
-        self.manifest = replaced(block.trim_start_matches("yaml"), &drill.before);
+        self.manifest = replaced(&manifest_of(&drill.recipe)?, &drill.before);
         (self.name, self.is_quick) = (drill.recipe.clone(), is_quick);
         let [config_map, config, mut deployment] = self.objects(&self.manifest)?;
         let replicas = if is_quick { 2 } else { 3 };
