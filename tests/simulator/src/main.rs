@@ -19,6 +19,7 @@ mod programs;
 mod scenarios;
 mod targeted_faults;
 mod trace;
+mod tries;
 mod world;
 
 use std::{
@@ -64,6 +65,9 @@ struct Options {
     /// Print the hash of each history.
     #[arg(long)]
     hashes: bool,
+    /// Print the further tries of each seed, and what they have cost.
+    #[arg(long)]
+    tries: bool,
     /// The number of seeds that run at once.
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..))]
     jobs: u8,
@@ -115,6 +119,10 @@ fn main() -> io::Result<ExitCode> {
         let name = format!("seed {seed} ({})", scenarios::of(seed).0);
         if options.hashes || is_replay {
             println!("{name} has the hash {:016x}", report.hash);
+        }
+        if options.tries {
+            let figures = (report.counts.iter()).filter(|(what, _)| tries::is_figure(what));
+            println!("{name} has {:?}", figures.collect::<BTreeMap<_, _>>());
         }
         for violation in &report.violations {
             let text = violation.to_string();
@@ -170,6 +178,9 @@ fn simulate(seed: u64, is_replay: bool, history: Option<PathBuf>) -> Report {
         .unwrap();
     }
     let mut report = world.trace.report();
+    for (what, count) in tries::figures(&world.trace) {
+        *report.counts.entry(what).or_default() += count;
+    }
     report.violations.extend(PANIC.get().cloned());
     // The process ends anyway, and freeing everything takes a while.
     std::mem::forget(world);

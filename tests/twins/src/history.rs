@@ -118,6 +118,8 @@ pub struct Status {
     pub is_baking: bool,
     pub has_unhealthy_pods: bool,
     pub has_warning: bool,
+    /// The time and the reason of the last try that Quorate has begun by itself.
+    pub last_try: Option<(String, String)>,
 }
 
 impl Status {
@@ -133,7 +135,9 @@ impl Status {
             _ => None,
         };
         let reason = condition("Ready")["reason"].as_str();
+        let returned = |field: &str| Some(status["returned"][field].as_str()?.to_owned());
         Self {
+            last_try: returned("time").zip(returned("reason")),
             ready: is("Ready"),
             reason: reason.unwrap_or_default().to_owned(),
             is_reconciling: is("Reconciling") == Some(true),

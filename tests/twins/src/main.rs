@@ -14,6 +14,7 @@ mod gate;
 mod guests;
 mod history;
 mod invariants;
+mod known;
 mod load;
 mod logs;
 mod manifests;
@@ -27,6 +28,7 @@ mod server;
 mod site;
 mod time;
 mod tool;
+mod tries;
 mod twin;
 mod world;
 
@@ -59,6 +61,9 @@ struct Options {
     /// Run only these seeds. Of a single one, print all that happens.
     #[arg(long, value_delimiter = ',', conflicts_with_all = ["from", "seeds"])]
     seed: Vec<u64>,
+    /// Run the seeds of known-seeds.txt.
+    #[arg(long, conflicts_with_all = ["from", "seeds", "seed"])]
+    known: bool,
     /// The number of scenarios that run at once.
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u16).range(1..))]
     at_once: u16,
@@ -100,7 +105,9 @@ async fn main() -> Result<ExitCode> {
         .await?;
         return Ok(ExitCode::SUCCESS);
     }
-    let seeds = if options.seed.is_empty() {
+    let seeds = if options.known {
+        known::seeds()
+    } else if options.seed.is_empty() {
         (options.from..options.from.saturating_add(options.seeds)).collect()
     } else {
         options.seed.clone()

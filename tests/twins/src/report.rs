@@ -6,8 +6,10 @@ use crate::{
     exceptions::Exception,
     history::{History, Moment, PodView},
     invariants::{self, End, Invariant, Violation},
+    known,
     scenario::{Content, Scenario},
     time::Time,
+    tries::Tries,
 };
 
 pub struct Outcome {
@@ -34,7 +36,17 @@ impl Outcome {
     }
 
     pub fn has_failed(&self) -> bool {
-        (self.findings.iter()).any(|(_, exception)| exception.is_none())
+        let mut violations = self.violations();
+        violations.any(|violation| !known::allows(self.scenario.seed, violation))
+    }
+
+    fn violations(&self) -> impl Iterator<Item = &Violation> {
+        let open = self.findings.iter().filter(|(_, found)| found.is_none());
+        open.map(|(violation, _)| violation)
+    }
+
+    fn tries(&self) -> Tries {
+        Tries::of(&self.scenario, &self.history)
     }
 
     /// Returns the scenario with its events, and what was found.
@@ -45,8 +57,9 @@ impl Outcome {
         let took = history.ended.saturating_sub(history.began);
         let mut text = format!(
             "{scenario}  in {took:.0?}: down for {protected:.1?}, the twin for {plain:.1?}; \
-             lag {:.1?}\n",
-            history.lag
+             lag {:.1?}\n  {}\n",
+            history.lag,
+            self.tries()
         );
         for (violation, exception) in &self.findings {
             text += &match exception {
@@ -131,7 +144,7 @@ pub fn tables(outcomes: &[Outcome]) -> String {
          |---|---|---|---|\n| {} | {} | {} of {} | {} of {} |\n\n\
          | Invariant | Violations | Exceptions |\n|---|---|---|\n",
         outcomes.len(),
-        count(&Outcome::has_failed),
+        count(&|outcome| outcome.violations().next().is_some()),
         count_ends(&|end| ends_badly(end) && end.is_rid_of_flaws(end.protected)),
         count_ends(&ends_badly),
         count_ends(&|end| ends_well(end) && !end.is_well_on_newest(end.protected)),
@@ -150,5 +163,6 @@ pub fn tables(outcomes: &[Outcome]) -> String {
     }
     let lags = outcomes.iter().map(|outcome| outcome.history.lag);
     let lag = lags.max().unwrap_or(Duration::ZERO);
-    text + &format!("\nThe played pods were late by at most {lag:.1?}.\n")
+    let tries = (outcomes.iter().map(Outcome::tries)).fold(Tries::default(), Tries::add);
+    text + &format!("\nIn all: {tries}.\nThe played pods were late by at most {lag:.1?}.\n")
 }

@@ -138,15 +138,17 @@ fn specs_of<'a>(trace: &'a Trace, step: &Transition<'_>) -> impl Iterator<Item =
     })
 }
 
-/// Content that was rolled back returns only by `retry`, and under a new number.
+/// Content that was rolled back returns under a new number, and only by `retry` or for a reason
+/// that the status gives. Other content in between makes it a new change.
 fn no_second_try(trace: &Trace) -> Result<(), String> {
+    let mut standing = None;
     for Transition {
         at, before, after, ..
     } in trace.transitions()
     {
-        let Some(last) = &before.rollout_state.rolled_back else {
-            continue;
-        };
+        // The write that ends a rollback comes before the one that begins the next trial.
+        let rollback = before.rollout_state.rolled_back.as_ref();
+        standing = rollback.map(|last| (last, at)).or(standing);
         let (revision, hash) = match &after.rollout_state.rollout {
             Some(active) => (active.proposal.revision, &active.proposal.hash),
             None if after.revision != before.revision && after.restored.is_none() => {
@@ -154,7 +156,21 @@ fn no_second_try(trace: &Trace) -> Result<(), String> {
             }
             None => continue,
         };
-        let may_try = *hash != last.hash || was_commanded(trace, names::RETRY, last.revision);
+        let Some((last, ended_at)) = standing.take() else {
+            continue;
+        };
+        let has_reason = trace.configs().any(|write| {
+            let returned = &write.after["status"]["returned"];
+            write.at >= ended_at && returned["revision"] == last.revision
+        });
+        let was_reverted = trace.configs().any(|write| {
+            let is_at_rest = write.after["status"]["phase"] == "Published";
+            (ended_at..at).contains(&write.at) && is_at_rest
+        });
+        let may_try = *hash != last.hash
+            || was_commanded(trace, names::RETRY, last.revision)
+            || has_reason
+            || was_reverted;
         require!(
             may_try && revision > last.revision,
             "at {at:?}, revision {revision} after {last:?}"

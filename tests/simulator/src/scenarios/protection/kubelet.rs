@@ -7,7 +7,7 @@ use quorate_sim_kernel::now;
 use quorate_testing::history::meta;
 use serde_json::{Value, json};
 
-use crate::{cluster::wall, world::World};
+use crate::{cluster::wall, tries, world::World};
 
 /// The name of a ConfigMap that exists while no process can start, as in a database's outage.
 pub const OUTAGE: &str = "outage";
@@ -26,6 +26,8 @@ struct Container {
     readiness: Option<(bool, Duration)>,
     /// Whether its status has changed since the last report.
     has_news: bool,
+    /// If it has read harmful settings, the second up to which that is counted.
+    harmed_until: Option<u64>,
 }
 
 /// Returns the ConfigMap and the Secret that a pod's container would read now.
@@ -65,6 +67,11 @@ impl Container {
     /// Returns whether the status has changed.
     fn advance(&mut self, world: &mut World, pod: &Value) -> bool {
         let before = (self.run, self.readiness);
+        if let Some(counted) = &mut self.harmed_until {
+            for _ in std::mem::replace(counted, now().as_secs())..now().as_secs() {
+                world.trace.count(tries::ON_BAD_CONTENT);
+            }
+        }
         let has_lost_election = world.control_plane.lost_elections.remove(meta(pod, "name"));
         match self.run {
             Some((start, _, crash))
@@ -98,7 +105,9 @@ impl Container {
             return;
         }
         let never = u64::MAX;
-        let (ready, crash) = match settings["quality"].as_str().unwrap() {
+        let quality = settings["quality"].as_str().unwrap();
+        self.harmed_until = tries::is_harmful(quality).then_some(now().as_secs());
+        let (ready, crash) = match quality {
             _ if image(pod) == BROKEN || !world.get("ConfigMap", OUTAGE).is_null() => (never, 1),
             "crashes" => (never, 1),
             "hangs" => (never, never),
