@@ -147,6 +147,14 @@ impl Account {
         }
     }
 
+    /// The change that has made a revision. A revert or a restart is listed with the revision that
+    /// it has left as it was.
+    #[must_use]
+    pub fn change_of(&self, revision: i64) -> Option<&WorkloadChange> {
+        let index = WorkloadChange::position_of(self.changes(), revision)?;
+        self.changes().get(index)
+    }
+
     /// Whether a pin keeps a change from the pods that was written after it.
     #[must_use]
     pub fn has_change_behind_pin(&self) -> bool {
@@ -387,6 +395,15 @@ impl WorkloadChange {
             ([only], true) if only == Self::RESTART => "the restart".to_owned(),
             _ => format!("the release of {}", self.what()),
         }
+    }
+
+    /// The position of the [change that has made a revision](Account::change_of).
+    #[must_use]
+    pub fn position_of(all: &[Self], revision: i64) -> Option<usize> {
+        let has_it = |change: &Self| change.to.iter().any(|to| to.revision == Some(revision));
+        let own = all.iter().enumerate().filter(|(_, change)| has_it(change));
+        own.min_by_key(|(_, change)| (change.from.is_none(), change.sources.is_empty()))
+            .map(|(index, _)| index)
     }
 
     /// Leaves out the names of the keys that have changed in Secrets.

@@ -550,10 +550,13 @@ impl Head {
             changed_by: secret.annotations().get(names::CHANGED_BY).cloned(),
             lamport: number(secret, names::LAMPORT)?.unwrap_or_default(),
             term: number(secret, names::FENCING_TOKEN)?.unwrap_or_default(),
-            rollout_state: RolloutState {
-                health: json(secret, names::HEALTH_STATE, &mut None).unwrap_or_default(),
-                ..json(secret, names::ROLLOUT, &mut unknown)?
-            },
+            rollout_state: crate::compat::rejections::convert(
+                RolloutState {
+                    health: json(secret, names::HEALTH_STATE, &mut None).unwrap_or_default(),
+                    ..json(secret, names::ROLLOUT, &mut unknown)?
+                },
+                secret.annotations().get(names::HEALTH_STATE),
+            ),
             freshness: json(secret, names::FRESHNESS, &mut unknown)?,
             unknown,
             report_window: number(secret, names::REPORT_WINDOW)?.unwrap_or_default(),

@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    DistributedConfigSpec, JobStarts, Releases, Returned, RolledBack, RolloutState, StartUp,
-    Turnover, UnchangedSecrets, compat, head::Head, pod_id,
+    DistributedConfigSpec, JobStarts, Rejection, Releases, RollbackCause, RolloutState, StartUp,
+    Turnover, UnchangedSecrets, head::Head, pod_id,
 };
 
 /// How long a canary pod keeps a candidate after the operator has confirmed it, in seconds.
@@ -20,12 +20,9 @@ pub const CONFIRMATION_SECONDS: i64 = 120;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct HealthState {
-    /// The contents that were rolled back lately, newest first.
+    /// The changes that were rolled back lately, the last to fail or to return first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub rejected: Vec<RejectedContent>,
-    /// The last return of a rejected change, until it is rejected again or another change follows.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub returned: Option<Returned>,
+    pub rejections: Vec<Rejection>,
     /// The pods that were unhealthy when the last step began, or the revision was published.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unhealthy: Option<PodSet>,
@@ -44,9 +41,6 @@ pub struct HealthState {
     /// When the operator last confirmed the canary step, if that has a time limit.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub confirmed_at: Option<Timestamp>,
-    /// The sources of a protected workload whose changes were rolled back.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub rejected_sources: Vec<RejectedSource>,
     /// The release of a protected Deployment that has failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_release: Option<FailedRelease>,
@@ -83,9 +77,6 @@ pub struct HealthState {
     /// The trial that the published revision has yet to pass.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub open_trial: Option<OpenTrial>,
-    /// What stays away from the pods of a config with stored inputs, newest first.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub rejected_parts: Vec<RejectedParts>,
     /// The digests of the values that were written together with an edit.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub written_with_edit: BTreeSet<String>,
@@ -93,9 +84,6 @@ pub struct HealthState {
     /// independent one among them was rotated by itself.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub deploy_brings_values: bool,
-    /// The edit of a config that a person has rolled back.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub undone_edit: Option<Box<UndoneEdit>>,
     /// The pin that a config with an independent source has carried out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pin: Option<Box<AppliedPin>>,
@@ -171,27 +159,6 @@ pub struct OpenTrial {
     pub passed: Option<i64>,
 }
 
-/// The inputs that a rollback is blamed on. No content that has all of them goes to the pods.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RejectedParts {
-    /// Salted digests: one for each Secret or independent source, and one for all other inputs.
-    pub parts: BTreeSet<String>,
-    /// For an edit, the digests of the other new values that were tried together with it.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub beside: BTreeSet<String>,
-    /// The rollback.
-    pub rollback: RolledBack,
-}
-
-/// An edit that stays away from the pods while all its sources are unchanged.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct UndoneEdit {
-    /// The digest of each of its sources, by a name such as `configmap/web`.
-    pub sources: BTreeMap<String, String>,
-    /// The rollback.
-    pub rollback: RolledBack,
-}
-
 /// A pin whose revision was restored. Later revisions differ from it only in independent sources.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -237,32 +204,6 @@ impl Head {
         let applied = self.applied_pin(spec);
         spec.pin.is_some() && applied.is_none_or(|pin| pin.restored_as == self.revision)
     }
-}
-
-/// A change of one source that was rolled back.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct RejectedSource {
-    /// The source, such as `configmap/web`.
-    pub source: String,
-    /// A digest of what the pods would see of it.
-    pub digest: String,
-    /// The revision that was rolled back. Sources that failed together have the same.
-    pub revision: i64,
-    /// The time of that rollback.
-    pub since: Timestamp,
-    /// Whether it may reach the pods again.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_released: bool,
-    /// For a ConfigMap, the digests of the Secrets that were last tried without it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub tried_without: Vec<String>,
-    /// The digest of the source that failed after this one, and was then tried together with it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tried_with: Option<String>,
-    /// Whether it is released for such a trial.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_on_joint_trial: bool,
 }
 
 /// A pod template that a deploy tool has brought, and whose first pods have failed.
@@ -344,151 +285,6 @@ impl PodSet {
     }
 }
 
-/// Content that was rolled back.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RejectedContent {
-    /// Its last rollback.
-    pub rollback: RolledBack,
-    /// Whether it may return, or has.
-    pub standing: ContentStanding,
-    /// Another good revision, which is restored if pods fail on the restored one too.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub alternative: Option<i64>,
-    /// Why it was rolled back. Read it by [`RolloutState::rollback_cause`].
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cause: Option<RollbackCause>,
-    /// The digest of the protected workload's pod spec, for which the standing holds.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub code: Option<String>,
-    /// When it is tried again by itself.
-    #[serde(default, rename = "retryAt", skip_serializing_if = "Option::is_none")]
-    pub retry_at: Option<Timestamp>,
-    /// How often it has returned as [`ContentStanding::Retried`].
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub retries: u8,
-    /// How often it has returned as [`ContentStanding::Excused`].
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub excuses: u8,
-    /// Why the change may not have been the cause.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub doubt: Option<Doubt>,
-    /// When it was first rolled back, if it differs only in independent values. Such a value may
-    /// become valid later, so it is offered again.
-    #[serde(
-        default,
-        rename = "offeredSince",
-        skip_serializing_if = "Option::is_none"
-    )]
-    pub offered_since: Option<Timestamp>,
-    /// The [`pod_id`] of a pod that has refused it, which gets those offers.
-    #[serde(default, rename = "refusedBy", skip_serializing_if = "Option::is_none")]
-    pub refused_by: Option<String>,
-    /// The digests of the pod specs whose pods have given the verdict.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub judges: BTreeSet<String>,
-    /// Whether the gate of a default Canary has failed it only for refused requests, which its
-    /// author may want.
-    #[serde(
-        default,
-        rename = "refusesRequests",
-        skip_serializing_if = "std::ops::Not::not"
-    )]
-    pub refuses_requests: bool,
-    /// What the logs have shown, if they have given the verdict.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub logs: Option<LogVerdict>,
-}
-
-/// What later decisions need of a verdict by the logs. It has no text of a log.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct LogVerdict {
-    /// For a refused reload, the digests of the lines that have named a file.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub lines: BTreeSet<String>,
-    /// The errors or failed requests of an old pod in a minute.
-    pub usual_failures: u32,
-}
-
-/// Why the failure of a pod may say nothing about a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Doubt {
-    /// The pod was broken before it got the change, and perhaps no files could have cured it.
-    BrokenBefore,
-    /// Its reload hook refused the old files too, as it would in an outage.
-    OldFilesRefused,
-    /// The pod became ready again by itself while it still had the change.
-    RecoveredWithIt,
-    /// The change is an edit, and the pods may have failed for an early or a revoked password.
-    DuringRotation,
-    /// The only pod went on failing with its old files. No other pod can show an outage.
-    FailedOnOldFiles,
-    /// The pod crashed while the API server was down, as it would for a lost lock or election.
-    ApiServerDown,
-    /// Another version of the operator has recorded a doubt that this one cannot tell.
-    #[serde(other)]
-    Unknown,
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde's signature")]
-const fn is_zero(count: &u8) -> bool {
-    *count == 0
-}
-
-/// Why content was rolled back.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RollbackCause {
-    /// A person has aborted it.
-    Aborted,
-    /// It has lost the vote of a Quorum.
-    VotedDown,
-    /// The pre-publish check of a canary pod has refused it.
-    RefusedByCanary,
-    /// The checks of pinned pods have refused it before their restart.
-    RefusedBeforeRestart,
-    /// Pods have rejected it after its publication, or their applications have.
-    Rejected,
-    /// A gate other than `podsReady` has failed.
-    Gate,
-    /// Its rollout has exceeded the deadline.
-    Deadline,
-    /// No pod that failed with it had ever worked.
-    NeverWorked,
-    /// Pods that had worked have crashed.
-    Crashed,
-    /// Pods that had worked have lost their readiness, without a crash.
-    Unready,
-    /// The pods without it have failed together with its own.
-    SharedOutage,
-    /// Another version of the operator has recorded a cause that this one cannot tell.
-    #[serde(other)]
-    Unknown,
-}
-
-/// Whether content that was rolled back may return, or has.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum ContentStanding {
-    /// It has had its second try, or its pods have not failed.
-    Final,
-    /// Its pods have failed. It returns if they fail on the old content too.
-    Blamed,
-    /// The pods without it failed as well. It returns when they are well.
-    Withdrawn,
-    /// It has returned to pods that were well, and is judged as any change.
-    Retried,
-    /// It has returned because the old content failed too. For a while, pods that cannot start do
-    /// not take it back.
-    Excused,
-}
-
-impl ContentStanding {
-    /// Whether the content has returned.
-    #[must_use]
-    pub const fn has_returned(self) -> bool {
-        matches!(self, Self::Retried | Self::Excused)
-    }
-}
-
 /// Records that containers have started on a revision, and become ready.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownStart {
@@ -532,6 +328,13 @@ pub struct Fallback {
     /// that does not know its template.
     #[serde(default, rename = "isHold", skip_serializing_if = "std::ops::Not::not")]
     pub is_hold: bool,
+    /// Whether the pod has started on the older content at any time.
+    #[serde(
+        default,
+        rename = "hasStarted",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub has_started: bool,
 }
 
 /// What a pod has made of older content.
@@ -541,27 +344,11 @@ pub enum FallbackStage {
     Trying,
     /// It has become ready.
     Started,
-    /// It has failed alike, so it has the published revision again.
+    /// It has the published revision again, because it has failed alike or can reload its files.
     Futile,
 }
 
 impl RolloutState {
-    /// What is remembered of content that was rolled back.
-    #[must_use]
-    pub fn rejected(&self, hash: &str) -> Option<&RejectedContent> {
-        let mut all = self.health.rejected.iter();
-        all.find(|rejected| rejected.rollback.hash == hash)
-    }
-
-    /// The cause of a rollback, whichever release has recorded it.
-    #[must_use]
-    pub fn rollback_cause(&self, rollback: &RolledBack) -> RollbackCause {
-        let rejected = self.rejected(&rollback.hash);
-        let own = rejected.filter(|rejected| rejected.rollback.revision == rollback.revision);
-        own.and_then(|rejected| rejected.cause)
-            .unwrap_or_else(|| compat::causes::of_reason(&rollback.reason))
-    }
-
     /// The older revision that a pod is to have in place of the published one.
     #[must_use]
     pub fn fallback(&self, published: i64, pod_uid: &str) -> Option<i64> {

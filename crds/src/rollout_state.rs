@@ -178,7 +178,8 @@ pub struct RolloutState {
     /// one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blamed: Option<String>,
-    /// The last rollback, kept until the layers produce other content or a retry is requested.
+    /// The rollback that keeps the present content of the sources from the pods, with the hash of
+    /// that content. It follows from the [rejections](HealthState::rejections).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolled_back: Option<RolledBack>,
     /// The revision of the last candidate that newer content, other rules or a pin replaced.

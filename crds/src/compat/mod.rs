@@ -1,7 +1,8 @@
 //! The deprecated names of the oldest release. Objects may have them, and are read as if they had
 //! the current ones. Nothing is written with them.
 
-pub(crate) mod causes;
+mod causes;
+pub(crate) mod rejections;
 pub(crate) mod schemas;
 
 use std::{borrow::Cow, collections::BTreeMap};

@@ -50,13 +50,10 @@ impl Salting {
             return self;
         };
         let state = &head.rollout_state;
-        let rollbacks = (state
-            .health
-            .rejected
-            .iter()
-            .map(|content| &content.rollback))
-        .chain(&state.rolled_back)
-        .map(|rollback| &rollback.hash);
+        let rejections = state.health.rejections.iter();
+        let rollbacks = (rejections.map(|rejection| &rejection.rollback))
+            .chain(&state.rolled_back)
+            .map(|rollback| &rollback.hash);
         let proposed = state.rollout.iter().map(|active| &active.proposal.hash);
         self.salt = head.bundle.salt.clone().or(self.salt);
         self.knowing(rollbacks.chain(proposed).chain([&head.hash]))

@@ -39,6 +39,7 @@ pub mod pointer;
 mod position;
 mod problem;
 mod provenance;
+pub mod public_keys;
 pub mod public_values;
 pub mod redaction;
 mod rules;

@@ -47,7 +47,7 @@ fn known(head: &Head) -> impl Iterator<Item = (&String, &Option<String>)> {
     let on_trial = (state.rollout.iter()).map(|active| (&active.proposal.hash, &active.inputs));
     let rejected = state
         .health
-        .rejected
+        .rejections
         .iter()
         .map(|content| &content.rollback);
     let rolled_back = (rejected.chain(&state.rolled_back)).map(|one| (&one.hash, &one.inputs));

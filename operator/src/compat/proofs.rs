@@ -2,7 +2,7 @@
 //! sources.
 
 use quorate_crds::{RolloutState, head::Head};
-use quorate_judge::{decide::rejected_changes::RejectedChanges, observed::TemplateId};
+use quorate_judge::{decide::rejections::Rejections, observed::TemplateId};
 
 /// Returns the rollout state with the present digests of these templates, if it has older ones.
 pub fn with_places<'a>(
@@ -16,7 +16,7 @@ pub fn with_places<'a>(
                 proof.code.clone_from(&template.code);
             }
         }
-        RejectedChanges::of(&mut state).carry_over_code(&template.spec, &template.code);
+        Rejections::of(&mut state).rename_pod_spec(&template.spec, &template.code);
     }
     (state != head.rollout_state).then_some(state)
 }

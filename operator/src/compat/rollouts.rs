@@ -8,7 +8,7 @@ use kube::Client;
 use quorate_client::{ApiError, found};
 use quorate_crds::{Cause, DistributedConfig, Phase, RolledBack, RolloutState, head::Head};
 use quorate_judge::{
-    decide::{Desired, rejected_changes::RejectedChanges},
+    decide::{Desired, rejections::Rejections},
     observed::HeadSnapshot,
 };
 use quorate_resolve::{Problems, has_same_values};
@@ -50,7 +50,7 @@ pub async fn with_inputs(
         (None, Some(rolled_back))
             if rolled_back.inputs.is_none() && is_stalled_by(config, rolled_back) =>
         {
-            RejectedChanges::of(&mut state).carry_over_inputs(desired.inputs.as_ref());
+            Rejections::of(&mut state).note_inputs(desired.inputs.as_ref());
         }
         _ => {}
     }

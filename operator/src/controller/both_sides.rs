@@ -14,7 +14,6 @@ use quorate_judge::{
             baseline::{Answers, digest},
             gates_after_rollback::open_rollback,
             implied_gates::{accepts_redirects, is_required},
-            offers,
         },
     },
     observed::{GateError, Pod},
@@ -103,7 +102,7 @@ impl BothSides {
             has_ever_passed: state.health.passed_gates.contains(&digest(gate)),
             // A query may look back for minutes.
             may_echo: gate.prometheus.is_some()
-                && rollback.is_some_and(|rejected| rejected.cause == Some(RollbackCause::Gate)),
+                && rollback.is_some_and(|rejected| rejected.cause == RollbackCause::Gate),
             lacks_new_side: rollback.is_some() || awaits_canary,
             is_protected,
             answers: Answers {
@@ -219,13 +218,14 @@ fn subjects(
 ) -> Pods {
     // Without a readiness probe, a pod is ready before its application listens.
     let patience = rollout.bake_time.map_or(0, Span::seconds) / 2;
-    let mut tried = head.rollout_state.rollout.iter();
-    let is_offer = tried.any(|active| offers::running(head, &active.proposal.hash).is_some());
+    let state = &head.rollout_state;
+    let tried = (state.rollout.as_ref()).map_or(&head.hash, |active| &active.proposal.hash);
+    let has_returned = state.rejected(tried).is_some_and(|of| !of.stands());
     let newest = head.revision.max(head.rollout_state.highest);
     let heeds_health = inputs.defaults.heeds_health(newest);
     let can_answer = |new: &&Exposure<'_>| match (&new.pod.health.origin, new.baseline()) {
         // The pod may be failing on a revoked password, until it has read the new one.
-        _ if is_offer && inputs.now.as_second() < new.since + Times::RELOAD => false,
+        (None, _) if has_returned && inputs.now.as_second() < new.since + Times::RELOAD => false,
         (Some(_), _) if new.pod.health.probes.recovery == 0 => {
             new.is_steady(patience.cast_signed())
         }

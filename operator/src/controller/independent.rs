@@ -2,9 +2,8 @@
 //!
 //! 1. Compares the sources with the stored inputs of the published content.
 //! 2. If all changes can go to the pods, stores their inputs.
-//! 3. Otherwise renders each choice of [`quorate_judge::decide::independent`], and checks it like
-//!    any change. The first that passes is desired.
-//! 4. If none does, the content of the last rollback is desired, so that it can return.
+//! 3. Otherwise fulfils the first wish of [`quorate_judge::decide::independent`] whose content
+//!    passes the checks of a change.
 //!
 //! Guarantees that partial content is published only after its inputs are stored. Without them, the
 //! rejected edit would look new.
@@ -13,17 +12,13 @@ use std::{sync::Arc, time::Duration};
 
 use kube::ResourceExt;
 use quorate_coordination::Random;
-use quorate_crds::{
-    DistributedConfig, RejectedContent, RejectedParts, RolloutControl, RolloutState, head::Head,
-};
+use quorate_crds::{DistributedConfig, RolloutControl, RolloutState, head::Head};
 use quorate_judge::{
-    Key,
     decide::{
         Desired,
         facts::{Extent, Preliminary, Times},
-        independent::{Choice, Comparison, Writes, carry_over},
-        releases, undone,
-        verdict::offers,
+        independent::{Choice, Comparison, Situation, Wish, Writes},
+        releases,
     },
     observed::{HeadSnapshot, SourceSnapshot},
     status::{Findings, Independence, ValueState},
@@ -51,22 +46,19 @@ use crate::{
 const RETRY: Duration = Duration::from_secs(1);
 
 /// What a run does in the place of what the sources ask for.
-#[expect(clippy::large_enum_variant, reason = "a run has one at most")]
 pub(super) enum Detour {
     /// It has this settled first.
     First(Preliminary),
     /// It decides with this content.
     Content(Result<Desired, Problems>),
+    /// It decides with the content of all sources, which has got its parts.
+    Whole(Result<Desired, Problems>),
 }
 
 impl Detour {
-    /// Has the sources wait as a whole while they have an undone edit.
-    fn for_undone_edit(
-        config: &DistributedConfig,
-        head: Option<&Head>,
-        written: &Result<Desired, Problems>,
-    ) -> Option<Self> {
-        undone::keep_out(&config.spec, head?, written.as_ref().ok()?).map(Self::update)
+    /// Whether other changes may follow once this is done.
+    pub const fn leaves_changes(&self) -> bool {
+        !matches!(self, Self::Whole(_))
     }
 
     /// Has this state written first.
@@ -113,24 +105,7 @@ impl Independent<'_> {
     }
 
     /// Returns `None` if the run goes on as for any config.
-    pub async fn detour(self) -> Result<Option<Detour>, RunError> {
-        let (config, head) = (self.config, self.snapshot.head());
-        let account = self.operator.store.account(&Key::of(&**config));
-        let written = self.written.as_ref().ok();
-        if let Some(head) = head
-            && let Some(state) =
-                undone::upkeep(config, head, self.sources, written, account.as_deref())
-        {
-            return Ok(Some(Detour::update(state)));
-        }
-        if config.spec.has_passing_source() {
-            Box::pin(self.by_parts()).await
-        } else {
-            Ok(Detour::for_undone_edit(config, head, self.written))
-        }
-    }
-
-    async fn by_parts(mut self) -> Result<Option<Detour>, RunError> {
+    pub async fn detour(mut self) -> Result<Option<Detour>, RunError> {
         let (spec, head) = (&self.config.spec, self.snapshot.head());
         let awaits_pin = spec.pin.as_ref().is_some_and(|pin| {
             head.is_none_or(|head| {
@@ -146,9 +121,6 @@ impl Independent<'_> {
         }
         let published = self.known(head.map(|head| &head.hash)).await?;
         let Some((head, published)) = head.zip(published) else {
-            if let Some(detour) = Detour::for_undone_edit(self.config, head, self.written) {
-                return Ok(Some(detour));
-            }
             let own = self
                 .known(self.written.as_ref().ok().map(|content| &content.hash))
                 .await?;
@@ -159,79 +131,104 @@ impl Independent<'_> {
             return Ok(self.store_all(&salt).await);
         };
         let written = &Parts::of(self.config, &self.sources.content, &published.salt);
+        let writes = &Writes::of(self.config, self.sources, &published.parts, written);
         let comparison = Comparison {
             head,
             published: &published.parts,
             written,
-            writes: &Writes::of(self.config, self.sources, &published.parts, written),
+            writes,
             binds_secrets: published.binds_secrets,
             is_pinned: spec.pin.is_some(),
+            retry: RolloutControl::from_annotations(self.config.annotations()).retry,
+            split: Arc::default(),
             times: Times::scaled(self.operator.store.time_scale),
             now: jiff::Timestamp::now(),
-        };
+        }
+        .divided();
         if let Some(upkeep) = self.remember(&comparison).await? {
             return Ok(Some(Detour::First(upkeep)));
         }
-        let is_rejected = comparison.rejection(&comparison.written.all()).is_some();
-        let is_published = self.is_written(head);
-        let has_edit = comparison.has_edit();
-        let edit_waits = comparison.is_pinned || has_edit && self.edit_yields(&comparison);
-        if is_published || self.written.is_ok() && !is_rejected && !edit_waits {
-            self.report().edit = Some(written.edit.clone());
-            self.report().dependent = Some(written.dependent.clone());
-            let stray = self
-                .stray_candidate(&comparison)
-                .await?
-                .filter(|_| comparison.is_pinned);
-            let detour = self.store_all(&published.salt).await.or(stray);
-            return match detour {
-                None if !is_published && !has_edit && written.values != published.parts.values => {
-                    let describe = |content| comparison.describe(written, content);
-                    Ok(Some(Detour::Content(self.written.clone().map(describe))))
-                }
-                None if !is_published => Box::pin(self.undo_beside_values(&comparison)).await,
-                detour => Ok(detour),
-            };
+        let inputs = || pods::rollout_inputs(&self.operator.store, self.config, self.snapshot);
+        let is_stalled = || releases::is_any_stalled(head, &inputs());
+        if comparison.goes_whole(self.written.as_ref().ok(), is_stalled) {
+            return Box::pin(self.whole(&comparison, &published.salt)).await;
         }
         *self.report() = Independence::of(&comparison, Input::all(self.config));
         self.recheck(comparison.recheck_after());
-        if let Some(detour) = Box::pin(self.first_choice(&comparison)).await? {
-            return Ok(Some(detour));
-        }
-        match self.stray_candidate(&comparison).await? {
-            None => Box::pin(self.standing_rollback(&comparison)).await,
-            stray => Ok(stray),
-        }
-    }
-
-    /// Whether new values go to the pods before an edit that waits for its release. Such an edit
-    /// stays away from the old pods, which may be the only ones that serve.
-    fn edit_yields(&self, comparison: &Comparison<'_>) -> bool {
-        let has_values =
-            (comparison.choices().iter()).any(|choice| !choice.contains(&comparison.written.edit));
-        let inputs = || pods::rollout_inputs(&self.operator.store, self.config, self.snapshot);
-        has_values && releases::is_any_stalled(comparison.head, &inputs())
-    }
-
-    /// Names the kept revisions to which an undo returns, although a password was rotated since.
-    async fn undo_beside_values(
-        &self,
-        comparison: &Comparison<'_>,
-    ) -> Result<Option<Detour>, RunError> {
-        let follows_undo =
-            |content: &&Desired| content.undo.is_some() && comparison.new_values().next().is_none();
-        let Some(mut content) = self.written.as_ref().ok().filter(follows_undo).cloned() else {
-            return Ok(None);
+        let proposed = self.proposed().await?;
+        let situation = Situation {
+            written: self.written.as_ref().ok(),
+            proposed: proposed.as_ref().map(|known| &known.parts),
+            has_hidden_edit: self.written.is_err() && manifest_with_nulls(self.config).is_some(),
+            is_complete: self.is_complete,
         };
+        for wish in comparison.wishes(situation) {
+            let detour = match wish {
+                Wish::Parts(choice) => Box::pin(self.new_parts(&comparison, &choice)).await?,
+                Wish::OnTrial(choice) => {
+                    self.report().set(&choice, &ValueState::OnItsWay);
+                    None
+                }
+                Wish::NoCandidate => Some(Detour::First(Preliminary::UnwantedCandidate)),
+                Wish::Offer(choice) => Box::pin(self.offer(&comparison, &choice)).await?,
+                Wish::Rejected(choice) => Box::pin(self.rejected(&comparison, &choice)).await?,
+            };
+            if detour.is_some() {
+                return Ok(detour);
+            }
+        }
+        Ok(Self::with_parts(&comparison, self.written.clone()))
+    }
+
+    /// Lets all sources go to the pods as they are.
+    async fn whole(
+        &mut self,
+        comparison: &Comparison<'_>,
+        salt: &str,
+    ) -> Result<Option<Detour>, RunError> {
+        let written = comparison.written;
+        self.report().edit = Some(written.edit.clone());
+        self.report().dependent = Some(written.dependent.clone());
+        if let Some(waiting) = self.store_all(salt).await {
+            return Ok(Some(waiting));
+        }
+        if comparison.is_pinned
+            && let Some(proposed) = self.proposed().await?
+            && comparison.is_stray(&proposed.parts)
+        {
+            return Ok(Some(Detour::First(Preliminary::UnwantedCandidate)));
+        }
+        if self.is_written(comparison.head) {
+            return Ok(None);
+        }
+        let mut content = self.written.clone();
+        if !comparison.has_edit() && written.values != comparison.published.values {
+            let describe = |content| comparison.describe(written, content);
+            return Ok(Some(Detour::Content(content.map(describe))));
+        }
+        let undo = content.as_mut().ok().and_then(|of| of.undo.as_mut());
+        let Some(undo) = undo.filter(|_| comparison.new_values().next().is_none()) else {
+            return Ok(Self::with_parts(comparison, content));
+        };
+        // An undo also returns to a kept revision if a password was rotated since.
         for entry in self.snapshot.log.values() {
             let known = self.known(Some(&entry.hash)).await?;
-            if known.is_some_and(|known| known.parts.edit == comparison.written.edit)
-                && let Some(undo) = &mut content.undo
-            {
+            if known.is_some_and(|known| known.parts.edit == written.edit) {
                 undo.alike.push(entry.hash.clone());
             }
         }
-        Ok(Some(Detour::Content(Ok(content))))
+        let describe = |content| comparison.with_parts(written, content);
+        Ok(Some(Detour::Content(content.map(describe))))
+    }
+
+    /// Gives the content of all sources its parts, if a rejection needs them.
+    fn with_parts(
+        comparison: &Comparison<'_>,
+        content: Result<Desired, Problems>,
+    ) -> Option<Detour> {
+        let describe = |content| comparison.with_parts(comparison.written, content);
+        let is_needed = !comparison.head.rollout_state.health.rejections.is_empty();
+        is_needed.then(|| Detour::Whole(content.map(describe)))
     }
 
     fn is_written(&self, head: &Head) -> bool {
@@ -267,15 +264,17 @@ impl Independent<'_> {
     /// Records in the head which parts the last rollback or pin has taken back.
     async fn remember(&self, comparison: &Comparison<'_>) -> Result<Option<Preliminary>, RunError> {
         let state = &comparison.head.rollout_state;
-        let rollback = state.rolled_back.as_ref();
-        let is_written = (rollback.zip(self.written.as_ref().ok()))
-            .is_some_and(|(last, content)| content.is_known_as(&last.hash, last.inputs.as_ref()));
-        let unrecorded = rollback.filter(|last| {
-            !is_written
-                && (state.health.rejected_parts.iter())
-                    .all(|known| known.rollback.revision != last.revision)
+        let written = self.written.as_ref().ok();
+        let unblamed = comparison.unblamed(written);
+        let gone = unblamed.filter(|(_, is_written)| !is_written);
+        let stored = self.known(gone.map(|(of, _)| &of.rollback.hash)).await?;
+        let failed = unblamed.and_then(|(rejection, is_written)| {
+            let stored = stored.as_ref().map(|known| &known.parts);
+            Some((
+                rejection,
+                stored.or_else(|| is_written.then_some(comparison.written))?,
+            ))
         });
-        let stored = self.known(unrecorded.map(|last| &last.hash)).await?;
         let replaced = self
             .known(
                 state
@@ -285,14 +284,7 @@ impl Independent<'_> {
                     .and_then(|pin| pin.replaced.as_ref()),
             )
             .await?;
-        let next = comparison.remember(
-            stored
-                .as_ref()
-                .map(|known| &known.parts)
-                .or(is_written.then_some(comparison.written)),
-            replaced.as_ref().map(|known| &known.parts),
-            RolloutControl::from_annotations(self.config.annotations()).retry,
-        );
+        let next = comparison.remember(written, failed, replaced.as_ref().map(|of| &of.parts));
         Ok((next != *state).then(|| Preliminary::OutdatedRecords(Box::new(next))))
     }
 
@@ -305,137 +297,75 @@ impl Independent<'_> {
         .await
     }
 
-    /// Ends the rollout of values that must not go on.
-    async fn stray_candidate(
-        &self,
-        comparison: &Comparison<'_>,
-    ) -> Result<Option<Detour>, RunError> {
-        let proposed = self.proposed().await?;
-        let is_stray = proposed.is_some_and(|proposed| comparison.is_stray(&proposed.parts));
-        Ok(is_stray.then_some(Detour::First(Preliminary::UnwantedCandidate)))
-    }
-
-    /// The first choice that passes the checks of a change.
-    async fn first_choice(
+    /// The content with these new parts, if it passes the checks of a change.
+    async fn new_parts(
         &mut self,
         comparison: &Comparison<'_>,
+        choice: &Choice,
     ) -> Result<Option<Detour>, RunError> {
-        let (head, proposed) = (comparison.head, self.proposed().await?);
-        for choice in comparison.choices() {
-            // An earlier edit stays on trial while the sources are invalid, and brings these
-            // values.
-            let is_on_its_way = proposed.as_ref().is_some_and(|proposed| {
-                ![&comparison.published.edit, &comparison.written.edit]
-                    .contains(&&proposed.parts.edit)
-                    && choice.is_subset(&proposed.parts.all())
-            });
-            if is_on_its_way && self.written.is_err() {
-                self.report().set(&choice, &ValueState::OnItsWay);
+        let (head, spec) = (comparison.head, &self.config.spec);
+        let (mut content, inputs) = match self.render(comparison, choice).await? {
+            Ok(rendered) => rendered,
+            Err(problems) => {
+                let held = ValueState::Held(problems.to_string());
+                self.report().set(choice, &held);
                 return Ok(None);
             }
-            // A null that `kubectl apply` has dropped is an edit that no part shows.
-            let has_hidden_edit =
-                self.written.is_err() && manifest_with_nulls(self.config).is_some();
-            let is_everything =
-                comparison.with(&choice) == comparison.written.all() && !has_hidden_edit;
-            let lacks_sources = choice.contains(&comparison.written.edit) && !self.is_complete;
-            if is_everything && !comparison.is_pinned || lacks_sources {
-                continue;
-            }
-            let (mut content, inputs) = match self.render(comparison, &choice).await? {
-                Ok(rendered) => rendered,
-                Err(problems) => {
-                    self.report()
-                        .set(&choice, &ValueState::Held(problems.to_string()));
-                    continue;
-                }
-            };
-            let has_no_effect = inputs.parts(self.config) == *comparison.published;
-            if has_no_effect || self.store(&content.hash, &inputs).await.is_err() {
-                continue;
-            }
-            self.report().set(&choice, &ValueState::OnItsWay);
-            if content.hash == head.hash {
-                return Ok(Some(Detour::First(Preliminary::InputsStored)));
-            }
-            let spec = &self.config.spec;
-            if head.is_pinned(spec) {
-                if head.applied_pin(spec).is_none() {
-                    return Ok(Some(Detour::First(Preliminary::PinLacksRevision)));
-                }
-                let replaced = self.known(head.previous_hash.as_ref()).await?;
-                if replaced.is_some_and(|replaced| choice.is_subset(&replaced.parts.all())) {
-                    content.extent = Extent::Regained;
-                }
-            }
-            return Ok(Some(Detour::Content(Ok(content))));
+        };
+        let has_no_effect = inputs.parts(self.config) == *comparison.published;
+        if has_no_effect || self.store(&content.hash, &inputs).await.is_err() {
+            return Ok(None);
         }
-        Ok(None)
+        self.report().set(choice, &ValueState::OnItsWay);
+        if content.hash == head.hash {
+            return Ok(Some(Detour::First(Preliminary::InputsStored)));
+        }
+        if head.is_pinned(spec) {
+            if head.applied_pin(spec).is_none() {
+                return Ok(Some(Detour::First(Preliminary::PinLacksRevision)));
+            }
+            let replaced = self.known(head.previous_hash.as_ref()).await?;
+            if replaced.is_some_and(|replaced| choice.is_subset(&replaced.parts.all())) {
+                content.extent = Extent::Regained;
+            }
+        }
+        Ok(Some(Detour::Content(Ok(content))))
     }
 
-    /// Has the last rollback reported, retried and excused as it would be without later values.
-    async fn standing_rollback(
-        &mut self,
-        comparison: &Comparison<'_>,
-    ) -> Result<Option<Detour>, RunError> {
-        let (head, Some(standing)) = (comparison.head, comparison.standing()) else {
-            return Ok(None);
-        };
-        if let Some(offer) = Box::pin(self.offer(comparison, standing)).await? {
-            return Ok(Some(offer));
-        }
-        if head.rollout_state.rollout.is_some() {
-            let unwanted = Detour::First(Preliminary::UnwantedCandidate);
-            return Ok(self.written.is_ok().then_some(unwanted));
-        }
-        let content = if comparison.with(&standing.parts) == comparison.written.all() {
-            self.written.clone().map(partial)
-        } else {
-            self.render(comparison, &standing.parts)
-                .await?
-                .map(|(content, _)| content)
-        };
-        // Rejected parts may give no other files by themselves, but they do beside the rest.
-        let content = content.ok().filter(|content| content.hash != head.hash);
-        let whole = || self.written.clone().ok().filter(|_| !comparison.is_pinned);
-        let Some(content) = content.or_else(|| whole().map(partial)) else {
-            return Ok(None);
-        };
-        let is_recorded = head.rollout_state.rolled_back.as_ref().is_some_and(|last| {
-            last.revision == standing.rollback.revision
-                && content.is_known_as(&last.hash, last.inputs.as_ref())
-        });
-        Ok(Some(if is_recorded {
-            Detour::Content(Ok(content))
-        } else {
-            Detour::update(carry_over(head, &standing.rollback, &content.hash))
-        }))
-    }
-
-    /// The content with these rejected values, while it is offered to the pods again.
+    /// The content with these rejected parts, while it is offered to one pod again.
     async fn offer(
         &mut self,
         comparison: &Comparison<'_>,
-        rejected: &RejectedParts,
+        choice: &Choice,
     ) -> Result<Option<Detour>, RunError> {
-        let (head, state) = (comparison.head, &comparison.head.rollout_state);
-        let is_offered = |content: &RejectedContent| {
-            content.rollback.revision == rejected.rollback.revision
-                && offers::running(head, &content.rollback.hash).is_some()
-        };
-        if state.rolled_back.is_some() || !state.health.rejected.iter().any(is_offered) {
-            return Ok(None);
-        }
-        let Ok((content, inputs)) = self.render(comparison, &rejected.parts).await? else {
+        let Ok((content, inputs)) = self.render(comparison, choice).await? else {
             return Ok(None);
         };
-        if offers::running(head, &content.hash).is_none()
-            || self.store(&content.hash, &inputs).await.is_err()
-        {
+        if self.store(&content.hash, &inputs).await.is_err() {
             return Ok(None);
         }
-        self.report().set(&rejected.parts, &ValueState::OnItsWay);
+        self.report().set(choice, &ValueState::OnItsWay);
         Ok(Some(Detour::Content(Ok(content))))
+    }
+
+    /// The content with these rejected parts, which no pod gets.
+    async fn rejected(
+        &mut self,
+        comparison: &Comparison<'_>,
+        choice: &Choice,
+    ) -> Result<Option<Detour>, RunError> {
+        let written = self.written.clone().ok();
+        let whole = written.map(|of| comparison.with_parts(comparison.written, partial(of)));
+        let content = if comparison.with(choice) == comparison.written.all() {
+            whole.clone()
+        } else {
+            let rendered = self.render(comparison, choice).await?;
+            rendered.ok().map(|(content, _)| content)
+        };
+        // Rejected parts may give no other files by themselves, but they do beside the rest.
+        let content = content.filter(|content| content.hash != comparison.head.hash);
+        let content = content.or_else(|| whole.filter(|_| !comparison.is_pinned));
+        Ok(content.map(|content| Detour::Content(Ok(content))))
     }
 
     /// Renders the published inputs with these new parts, and checks the result as a change.

@@ -31,6 +31,7 @@ mod run;
 mod run_error;
 mod sync_order;
 mod takeover;
+mod undone;
 mod victims;
 mod withheld;
 

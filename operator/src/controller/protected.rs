@@ -283,7 +283,7 @@ impl Protected<'_> {
                 held.holds.entry(source).or_insert(Hold::Unfit);
             }
             if later
-                && holder.occasion().honours(&Hold::Unfit)
+                && holder.pace().occasion().honours(&Hold::Unfit)
                 && let (Ok(rest), found) =
                     Box::pin(self.without(holder, &comparison, &held.holds)).await?
             {
@@ -384,16 +384,17 @@ impl Protected<'_> {
         })
     }
 
-    /// The outcome if these sources keep their published content. While only rejected changes are
-    /// left, they are what is desired, so that the status reports them and they can return.
+    /// The outcome if these sources keep their published content.
     async fn without(
         &self,
         holder: &Holder<'_>,
         comparison: &Comparison<'_>,
         holds: &Holds,
     ) -> Result<Outcome, RunError> {
+        let pace = holder.pace();
+        let selection = pace.select(comparison, holds);
         let mut content = comparison.content.clone();
-        content.bundle = holder.occasion().content(comparison, holds);
+        content.bundle.clone_from(&selection.for_pods);
         if content.incomplete.iter().all(|source| {
             matches!(
                 holds.get(source),
@@ -402,26 +403,9 @@ impl Protected<'_> {
         }) {
             content.problems.clear();
         }
-        let has_rejected = holds.values().any(|hold| *hold == Hold::Rejected);
-        let is_change = content.bundle.hash() != holder.head.hash;
-        let wanted = if is_change {
-            content.bundle.clone()
-        } else {
-            comparison.without(|source| {
-                holds
-                    .get(source)
-                    .is_some_and(|hold| *hold != Hold::Rejected)
-            })
-        };
-        let (desired, findings) = self.screen(content, &wanted).await?;
-        let keeps_rollback = has_rejected && is_change;
-        Ok((
-            desired.map(|desired| Desired {
-                keeps_rollback,
-                ..desired
-            }),
-            findings,
-        ))
+        let (desired, findings) = self.screen(content, &selection.desired).await?;
+        let describe = |desired| pace.describe(comparison, &selection, desired);
+        Ok((desired.map(describe), findings))
     }
 
     /// Applies the config's rules to the `wanted` files. New pods are to get `content`.

@@ -25,6 +25,7 @@ use super::{
     inspection::Inspection,
     protected::Protected,
     run::Run,
+    undone,
 };
 use crate::{
     Operator, agreement,
@@ -120,7 +121,7 @@ pub(super) async fn publish(
     };
     let mut detour = findings.upkeep.take().map(Detour::update);
     let has_passing_source = config.spec.has_passing_source();
-    if let Some(sources) = &for_account {
+    if let Some(sources) = for_account.as_ref().filter(|_| has_passing_source) {
         attempt.step("reading and storing the inputs of the content");
         let independent = Independent {
             operator,
@@ -134,9 +135,13 @@ pub(super) async fn publish(
         };
         detour = Box::pin(independent.detour()).await?;
     }
+    if !matches!(detour, Some(Detour::First(_))) {
+        let state = Box::pin(undone::with_keys(operator, config, &snapshot, &desired)).await;
+        detour = (state.map_err(ReadError::Head)?.map(Detour::update)).or(detour);
+    }
     attempt.step("listing pods and their reports");
     let chosen = match &detour {
-        Some(Detour::Content(content)) => content,
+        Some(Detour::Content(content) | Detour::Whole(content)) => content,
         _ => &desired,
     };
     let preliminary = match &detour {
@@ -170,7 +175,8 @@ pub(super) async fn publish(
         }
     );
     let has_successor = has_successor(&snapshot, &decision.action, &desired)
-        || has_passing_source && (is_restored || detour.is_some());
+        || has_passing_source
+            && (is_restored || detour.as_ref().is_some_and(Detour::leaves_changes));
     let is_deferred = can_defer(config, &snapshot, &decision.action)
         && store.queue.has_burst(&Key::of(&**config).namespace);
     attempt.step("writing the config's Secrets");

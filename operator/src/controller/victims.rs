@@ -66,12 +66,7 @@ pub(super) async fn mend(
         }
     }
     let gates = with_implied(&rollout.gates, &inputs);
-    let last_cause = head
-        .rollout_state
-        .health
-        .rejected
-        .first()
-        .and_then(|rejected| rejected.cause);
+    let last_cause = head.rollout_state.last_rejection().map(|last| last.cause);
     // A gate that the pods without the change fail too shows no damage by that change.
     let fails_everywhere = |gate: &Gate| {
         let state = inputs.gates.get(&gate.name);

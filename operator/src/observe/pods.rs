@@ -81,7 +81,6 @@ pub fn rollout_inputs(
         is_undone: is_undone(config, snapshot),
         running_hook: protection.running_hook,
         copy_obstacle: protection.copy_check.and_then(|(_, obstacle)| obstacle),
-        peer_has_secret_since: protection.peer_has_secret_since,
     };
     let living: BTreeSet<&String> = pods.followers().map(|pod| &pod.uid).collect();
     replicas.retain(|uid, _| living.contains(uid));

@@ -12,15 +12,14 @@ use quorate_crds::{
 use quorate_judge::{
     Key,
     decide::{
-        delivery::{first_copies::has_no_way_back, halt},
+        delivery::halt,
         facts::{RolloutInputs, proofs},
         pods::Stage,
         sources::{
             Comparison, Hold, Holds,
-            choose::Occasion,
             deploy_tools::Moment,
             pace::{Pace, SharedChange, keep_together},
-            rejected,
+            rejected::{self, Review},
         },
     },
     observed::{
@@ -75,13 +74,9 @@ impl Holder<'_> {
         Key::of(self.config)
     }
 
-    /// The occasion on which the operator brings a change to the workload.
+    /// What the judge needs in order to choose among the sources.
     #[must_use]
-    pub fn occasion(&self) -> Occasion {
-        Occasion::of(self.head, &self.workload.template.code, false)
-    }
-
-    fn pace(&self) -> Pace<'_> {
+    pub const fn pace(&self) -> Pace<'_> {
         Pace {
             spec: &self.config.spec,
             head: self.head,
@@ -109,24 +104,11 @@ impl Holder<'_> {
     /// Those of the API server.
     pub async fn returned_to(&self, present: &Content) -> Result<Option<Content>, ApiError> {
         let workload = self.workload;
-        let Some((version, (hash, fixed_at))) = workload
-            .current()
-            .and_then(|version| Some((version, version.content.as_ref()?)))
-        else {
+        let pace = self.pace();
+        let earlier = (pace.earlier_version()).filter(|hash| **hash != present.bundle.hash());
+        let Some(version) = earlier.and_then(|_| workload.current()) else {
             return Ok(None);
         };
-        let mut contents = workload
-            .versions
-            .iter()
-            .filter_map(|other| other.content.as_ref());
-        let is_return = *hash != self.head.hash
-            && self.head.rollout_state.rejected(hash).is_none()
-            && self.head.restored.is_none()
-            && contents.any(|(_, at)| at > fixed_at)
-            && proofs::of_content(self.head, hash, &workload.template.code).is_some();
-        if !is_return || *hash == present.bundle.hash() {
-            return Ok(None);
-        }
         let record = record::read(&self.operator.client, &self.key().namespace, version).await?;
         let alike = (record.map(|record| record.content.bundle))
             .filter(|bundle| Comparison::new(present, bundle, &workload.uses).is_alike());
@@ -164,37 +146,25 @@ impl Holder<'_> {
     /// # Errors
     /// Those of the API server.
     pub async fn hold(&self, comparison: &Comparison<'_>) -> Result<Held, ApiError> {
-        let (head, spec, state) = (self.head, &self.config.spec, &self.head.rollout_state);
+        let (head, pace, inputs) = (self.head, self.pace(), self.inputs);
         let mut lacking = self.note_lacking(comparison);
-        let retry = self.inputs.control.retry;
-        let is_retried =
-            (state.rolled_back.as_ref()).is_some_and(|rollback| Some(rollback.revision) == retry);
-        if spec.pin.is_some() || spec.suspend || is_retried {
-            return Ok(Held::default());
-        }
-        if self.occasion() == Occasion::NewPodSpec {
-            return Ok(self.hold_without_proof(comparison));
+        if let Some(holds) = pace.common_holds(comparison, restored::is_awaited(self)) {
+            return Ok(self.held(holds, None));
         }
         let failed = Box::pin(self.failed_content(comparison)).await?;
-        let records = rejected::remember(head, comparison, failed.as_deref());
+        let review = Review::of(
+            head,
+            comparison,
+            failed.as_deref(),
+            (inputs.times, inputs.now),
+        );
         let mut holds = Holds::new();
-        for (source, record) in rejected::withheld(&records, comparison) {
+        for (source, rejection) in review.withheld(comparison, inputs.control.retry) {
             holds.insert(source.clone(), Hold::Rejected);
-            lacking
-                .entry(source.clone())
-                .and_modify(|lack| lack.since = record.since);
+            let lack = lacking.entry(source.clone());
+            lack.and_modify(|lack| lack.since = rejection.since());
         }
-        let wanted = self.occasion().content(comparison, &holds).hash();
-        let has_arrived =
-            self.workload.current().and_then(|version| version.hash()) == Some(&wanted);
-        let has_returned = state
-            .rejected(&wanted)
-            .is_some_and(|rejected| rejected.standing.has_returned());
-        if !has_arrived
-            && !has_returned
-            && retry != Some(head.revision)
-            && !self.pace().has_nothing_to_lose()
-        {
+        if pace.may_wait(comparison, &review, &holds) {
             let free = lacking
                 .iter()
                 .filter(|(source, _)| !holds.contains_key(*source));
@@ -203,6 +173,12 @@ impl Holder<'_> {
         }
         let protections = &self.operator.store.protections;
         protections.amend(&self.key(), |known| known.lacking = Arc::new(lacking));
+        let is_outdated =
+            review.state != head.rollout_state && comparison.content.problems.is_empty();
+        Ok(self.held(holds, is_outdated.then_some(review.state)))
+    }
+
+    fn held(&self, holds: Holds, upkeep: Option<RolloutState>) -> Held {
         let recheck_after = holds.values().filter_map(|hold| match hold {
             Hold::FirstPods | Hold::PendingRelease | Hold::Restless | Hold::Pioneer(None) => {
                 Some(SHORTEST_RECHECK)
@@ -210,41 +186,13 @@ impl Holder<'_> {
             Hold::Pioneer(Some(_)) | Hold::RejectedBy(_) | Hold::FailedRelease => {
                 Some(self.patience())
             }
-            Hold::Rejected | Hold::Unfit | Hold::NoWayBack | Hold::Reported => None,
+            Hold::NoWayBack => Some(LONGEST_RECHECK),
+            Hold::Rejected | Hold::Unfit | Hold::Reported => None,
         });
-        let recheck_after = recheck_after.min();
-        let is_waiting = |source: &Source| {
-            holds
-                .get(source)
-                .is_some_and(|hold| *hold != Hold::Rejected)
-        };
-        let rejected_hash = comparison.without(is_waiting).hash();
-        let upkeep = rejected::upkeep(head, records, &rejected_hash, self.inputs.now);
-        Ok(Held {
-            upkeep: upkeep.filter(|_| comparison.content.problems.is_empty()),
-            holds,
-            recheck_after,
-        })
-    }
-
-    /// While no content is known to work with the pod spec, all changes wait or none does.
-    fn hold_without_proof(&self, comparison: &Comparison<'_>) -> Held {
-        let (head, inputs) = (self.head, self.inputs);
-        let is_retried = inputs.control.retry == Some(head.revision);
-        let (hold, recheck_after) = if restored::is_awaited(self) || self.pace().awaits_release() {
-            (Hold::FirstPods, SHORTEST_RECHECK)
-        } else if !is_retried && has_no_way_back(head, inputs, &comparison.content.bundle.hash()) {
-            (Hold::NoWayBack, LONGEST_RECHECK)
-        } else {
-            return Held::default();
-        };
         Held {
-            holds: comparison
-                .changed()
-                .map(|source| (source.clone(), hold.clone()))
-                .collect(),
-            recheck_after: Some(recheck_after),
-            upkeep: None,
+            recheck_after: recheck_after.min(),
+            holds,
+            upkeep,
         }
     }
 
@@ -291,7 +239,7 @@ impl Holder<'_> {
         &self,
         comparison: &Comparison<'_>,
     ) -> Result<Option<Arc<Bundle>>, ApiError> {
-        let Some(rollback) = rejected::unrecorded(self.head, comparison) else {
+        let Some(rollback) = rejected::unblamed(self.head) else {
             return Ok(None);
         };
         if comparison.content.bundle.hash() == rollback.hash {
@@ -387,22 +335,10 @@ impl Holder<'_> {
         (self.operator.store.protections).amend(&key, |known| known.has_waiting_tool = is_waiting);
     }
 
-    /// Notes whether the Secrets of the last rollback work elsewhere. Returns each Secret in which
-    /// another workload differs from this one, with that workload.
+    /// Returns each Secret in which another workload differs from this one, with that workload.
     #[must_use]
     pub fn compare_secrets(&self, own: &Peer) -> Vec<(Source, WorkloadRef)> {
-        let (protections, key, state) = (
-            &self.operator.store.protections,
-            self.key(),
-            &self.head.rollout_state,
-        );
-        let last = state.rolled_back.as_ref().map(|rollback| rollback.revision);
-        let is_of_last = |source: &Source| {
-            let mut all = state.health.rejected_sources.iter();
-            all.any(|rejected| {
-                Some(rejected.revision) == last && rejected.source == source.to_string()
-            })
-        };
+        let (protections, key) = (&self.operator.store.protections, self.key());
         if own
             .sources
             .values()
@@ -410,16 +346,12 @@ impl Holder<'_> {
         {
             protections.amend(&key, |known| known.waits_for_peer = true);
         }
-        let (mut since, mut differences) = (None, Vec::new());
+        let mut differences = Vec::new();
         for peer in protections.peers_of(&key).iter().flatten() {
-            since = since.max(
-                peer.works_since
-                    .filter(|_| own.secrets_behind(peer).any(is_of_last)),
-            );
             let differing = own.secrets_behind(peer).chain(peer.secrets_behind(own));
             differences.extend(differing.map(|secret| (secret.clone(), peer.workload.clone())));
         }
-        protections.amend(&key, |known| known.peer_has_secret_since = since);
+
         differences
     }
 
@@ -456,7 +388,7 @@ impl Holder<'_> {
             can_try: pace.can_try() && holds.values().all(|hold| *hold != Hold::NoWayBack),
             risk: pace.risk(),
             is_starting: pace.is_starting(),
-            works_since: pace.works_since(),
+
             follows_another: (holds.iter())
                 .any(|(source, hold)| !source.is_secret && matches!(hold, Hold::Pioneer(_))),
             sources: stances.collect(),

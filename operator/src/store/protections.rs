@@ -72,8 +72,6 @@ pub struct Protection {
     pub counted_for_quotas: Option<u64>,
     /// When it was last checked whether a new version could get copies, and what prevents that.
     pub copy_check: Option<(Instant, Option<CopyObstacle>)>,
-    /// The Unix second since which another workload works with a Secret of the last rollback.
-    pub peer_has_secret_since: Option<i64>,
     /// By their suffix, the hashes of the copies that pods from a backup use.
     pub restored: BTreeMap<String, String>,
     /// Who else reads the sources that were last rejected.

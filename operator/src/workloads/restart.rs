@@ -78,6 +78,7 @@ impl Restarter<'_> {
             store.amend_delivery(config, |known| known.restarts.clear());
         }
         let now = store.clock.now();
+        let forced = RolloutControl::from_annotations(config.annotations()).force_promote;
         Some(RestartInputs {
             config: config.metadata.name.as_deref()?,
             created_at: config.creation_timestamp().map(|time| time.0),
@@ -86,6 +87,7 @@ impl Restarter<'_> {
             log: &self.snapshot.log,
             templates: templates.ok()?,
             remapped: store.delivery(config).remapped(),
+            is_forced: forced == self.snapshot.published(),
             sight: store.sight(&Key::of(config), self.snapshot, now),
             now,
         })
@@ -189,9 +191,9 @@ impl Restarter<'_> {
         restarts: &[RestartStatus],
     ) -> Result<Checks, ApiError> {
         let (operator, key) = (self.operator, Key::of(self.config));
-        let control = RolloutControl::from_annotations(self.config.annotations());
+
         let mut all = Checks::Passed;
-        if control.force_promote == Some(inputs.head.revision) {
+        if inputs.is_forced {
             return Ok(all);
         }
         let reports = &operator.store.replicas(&key.clone().of_pinned());

@@ -255,7 +255,7 @@ async fn a_refused_reload_is_stopped(cluster: &Cluster) {
 
     // Only the rollback shows that each load gives the warning.
     apply("two");
-    let has_returned = |status: &Value| status["returned"]["reason"] == "GateRecovered";
+    let has_returned = |status: &Value| status["returned"]["reason"] == "OutageOver";
     app.status(cluster, "another try", has_returned).await;
     let is_published = |status: &Value| status["revision"] == 3 && status["phase"] == "Published";
     app.status(cluster, "the good change", is_published).await;

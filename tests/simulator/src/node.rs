@@ -81,7 +81,7 @@ pub fn is_picky(pod: &str) -> bool {
 }
 
 /// Returns whether a pod accepts `mixed` content, and is not ready with it.
-fn is_fragile(pod: &str) -> bool {
+pub fn is_fragile(pod: &str) -> bool {
     pod.ends_with(['2', '5'])
 }
 

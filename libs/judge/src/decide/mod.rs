@@ -8,7 +8,7 @@
 //! the workload.
 //!
 //! For a config with a Secret or an independent source, [`independent`] says which of its changes
-//! are desired. [`undone`] keeps an edit away that a person has rolled back.
+//! are desired. Both leave out what the list of [`rejections`] blocks.
 //!
 //! The decision runs after every change and every restart, and depends on its arguments alone.
 //! docs/design/architecture.md lists the modules below, whose imports run one way.
@@ -21,13 +21,12 @@ mod next_head;
 mod parts;
 pub mod plan;
 pub mod pods;
-pub mod rejected_changes;
+pub mod rejections;
 pub mod releases;
 pub mod rollout;
 
 mod rules;
 pub mod sources;
-pub mod undone;
 mod urgency;
 pub mod verdict;
 

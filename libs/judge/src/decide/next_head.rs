@@ -2,15 +2,15 @@
 //! history.
 
 use quorate_crds::{
-    DistributedConfigSpec, HeadMetadata, RolledBack, Span,
+    DistributedConfigSpec, HeadMetadata, Rejection, RolledBack, Span,
     head::{Bundle, Head},
 };
 
 use super::{
     delivery::{halt, rotation},
-    facts::{Action, RestoreReason, RolloutInputs, Verdict, rollout_of},
+    facts::{Action, RestoreReason, RolloutInputs, Verdict, proofs, rollout_of},
     independent, pods,
-    rejected_changes::RejectedChanges,
+    rejections::Rejections,
     releases,
     rollout::{bake, passed, records},
     verdict::{
@@ -60,7 +60,7 @@ impl NextHead<'_> {
             Action::Publish(desired) => {
                 let mut head = self.revision(desired.bundle.clone());
                 head.inputs.clone_from(&desired.inputs);
-                RejectedChanges::of(&mut head.rollout_state).forget_for_publication(desired);
+                Rejections::of(&mut head.rollout_state).begin_trial(desired);
                 head.changed_by.clone_from(&inputs.changed_by);
                 head
             }
@@ -79,7 +79,7 @@ impl NextHead<'_> {
                 let mut head = Head::next(before, revision, candidate.bundle, inputs.now);
                 head.inputs.clone_from(&active.inputs);
                 head.last_good = self.last_good();
-                RejectedChanges::of(&mut head.rollout_state).forget_last();
+                Rejections::of(&mut head.rollout_state).forget_last();
                 // The last change of the config may only have been the command to promote the
                 // candidate, so the author is taken from the candidate.
                 head.changed_by = candidate.changed_by;
@@ -177,6 +177,14 @@ impl NextHead<'_> {
     fn record_evidence(&self, before: &Head, head: &mut Head) {
         let stall = halt::next_stall(before, head, self.inputs);
         let has_rotation_ended = rotation::has_ended(before, head, self.inputs);
+        // The observation period begins when all pods have the content.
+        let has_bake_ended =
+            head.revision == before.revision && head.rollout_state.baking_since.is_none();
+        let early = proofs::of_running_bake(before).filter(|_| has_bake_ended);
+        let mut proven = head.rollout_state.proven.iter_mut();
+        if let Some(proof) = proven.find(|proof| Some(&**proof) == early) {
+            proof.at = self.inputs.now;
+        }
         let health = &mut head.rollout_state.health;
         health.stall = stall;
         health.rotation.take_if(|_| has_rotation_ended);
@@ -197,7 +205,8 @@ impl NextHead<'_> {
             inputs,
             cause: verdict.cause,
             alternative: others.find(|other| Some(*other) != head.restored),
-            makes_offers: self.spec.has_independent_source(),
+            has_passed: good::has_passed_trial(before, inputs),
+            is_published: true,
         };
         let rolled_back = RolledBack {
             revision: before.revision,
@@ -206,7 +215,8 @@ impl NextHead<'_> {
             reason: verdict.reason.clone(),
             at: inputs.now,
         };
-        rollback.record(&mut head.rollout_state, rolled_back);
+        rollback.record(&mut head.rollout_state, &rolled_back);
+        good::take_back_early_proof(before, &mut head.rollout_state);
     }
 
     /// The next revision, with these files.
@@ -242,7 +252,7 @@ fn report_window(spec: &DistributedConfigSpec, pods: usize) -> u16 {
     u16::try_from(longest.min(wanted as u64)).unwrap_or(u16::MAX)
 }
 
-/// The revisions of the history beyond `spec.revisionHistoryLimit`, oldest first.
+/// The revisions of the history beyond `spec.revisionHistoryLimit`.
 ///
 /// The published, the pinned, the last good and the last passed revision are never pruned, nor are
 /// revisions that pods may need to start. Without a valid published Secret, nothing is pruned.
@@ -267,5 +277,21 @@ pub fn prunable_revisions(
     // A quota may leave no room for the published revision's own entry in the history. So that
     // revision counts even without an entry, and pruning makes room for it.
     let revisions = log.len() + usize::from(!log.contains_key(current));
-    removable.take(revisions.saturating_sub(limit)).collect()
+    let mut removable: Vec<_> = removable.collect();
+    removable.sort_by_key(|revision| !is_repetition(head, log, *revision));
+    removable.truncate(revisions.saturating_sub(limit));
+    removable.sort_unstable();
+    removable
+}
+
+/// Whether an entry of the history is a try or a rollback that a later entry has repeated, while a
+/// change is being tried again. These go first, so that tries push no earlier change out.
+fn is_repetition(head: &Head, log: &Log, revision: i64) -> bool {
+    let all = head.rollout_state.health.rejections.iter();
+    let first_try = all.filter(|of| of.last_try.is_some()).map(Rejection::since);
+    let (Some(entry), Some(since)) = (log.get(&revision), first_try.min()) else {
+        return false;
+    };
+    let mut later = log.range(revision + 1..);
+    entry.time >= since && later.any(|(_, later)| later.hash == entry.hash)
 }

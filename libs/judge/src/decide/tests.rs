@@ -1,4 +1,5 @@
 mod canary_gates;
+mod next_tries;
 mod releases;
 mod replaced_pods;
 mod sources;
@@ -17,7 +18,7 @@ use quorate_resolve::{Problem, ProblemKind, Problems};
 
 use super::{
     facts::{RestartOutcome, RolloutInputs, Times},
-    rejected_changes::{Comeback, RejectedChanges},
+    rejections::Rejections,
     verdict::Case,
     *,
 };
@@ -618,4 +619,10 @@ fn pruning_keeps_published_and_pinned_revisions() {
     );
     spec.revision_history_limit = 1;
     assert_eq!(prunable_revisions(&spec, &at_5, &log(&[1, 5])), [0; 0]);
+}
+
+/// Why a rejected change is being tried again.
+fn reason_of_try(head: &Head) -> Option<ReturnReason> {
+    let mut all = head.rollout_state.health.rejections.iter();
+    all.find_map(|rejection| Some(rejection.trial()?.reason))
 }

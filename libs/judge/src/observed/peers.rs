@@ -18,8 +18,6 @@ pub struct Peer {
     pub is_starting: bool,
     /// Whether it waits for another workload's verdict on a ConfigMap.
     pub follows_another: bool,
-    /// The Unix second since which all its pods work with the published content.
-    pub works_since: Option<i64>,
     /// Its copied sources.
     pub sources: BTreeMap<Source, Stance>,
 }
@@ -58,7 +56,6 @@ impl Peer {
             risk: Risk::Outage,
             is_starting: false,
             follows_another: false,
-            works_since: None,
             sources: BTreeMap::new(),
         }
     }

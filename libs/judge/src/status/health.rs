@@ -191,6 +191,11 @@ fn aftermath(head: &Head, pod: &Pod, inputs: &RolloutInputs) -> Option<(Reason, 
         );
         return Some((Reason::FellBack, text));
     }
+    let has_reloaded = fallback::reloaded(head, inputs).any(|other| other.uid == pod.uid);
+    if has_reloaded && fallback::suspicion(head, inputs).is_some() {
+        let text = format!("{name} could not start on revision {}", head.revision);
+        return Some((Reason::FellBack, text));
+    }
     let (reason, how) = match Victims::of(inputs)?.lasting(pod)? {
         Damage::Unready => (Reason::PodsUnready, "is still not ready"),
         Damage::Reload => (Reason::ReloadFailing, "has not reloaded its old files"),

@@ -4,7 +4,9 @@
 //! The output of checks and hooks is left out, because a chat has other readers than the status.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use quorate_crds::{Account, DistributedConfig, DistributedConfigStatus, WorkloadRef};
+use quorate_crds::{
+    Account, DistributedConfig, DistributedConfigStatus, ReturnReason, WorkloadRef,
+};
 use serde::Serialize;
 
 use super::account::{Told, occasion, taken_back};
@@ -75,6 +77,11 @@ impl Notice {
     ) -> Option<Self> {
         let head = snapshot.head()?;
         let rollback = head.rollout_state.rolled_back.as_ref()?;
+        // People know of the first rollback, and a try after a pause has only confirmed it.
+        let last_try = (head.rollout_state.rejection_of(rollback)).and_then(|of| of.last_try);
+        if last_try.is_some_and(|last| last.reason == ReturnReason::PauseOver) {
+            return None;
+        }
         let (message, plain) = taken_back(config, account, (head, rollback));
         Some(Self::new(config, "RolledBack", &message, plain.as_deref()))
     }

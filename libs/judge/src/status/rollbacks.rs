@@ -1,21 +1,25 @@
 //! Puts into words what the published Secret records of a rollback, beside its reason.
 
-use quorate_crds::{
-    ContentStanding, DistributedConfig, Doubt, RollbackCause, RolledBack, head::Head,
-};
+use std::collections::BTreeSet;
+
+use quorate_crds::{DistributedConfig, Outage, RollbackCause, RolledBack, head::Head};
+use quorate_resolve::public_keys;
 
 use super::compat::before_next_try;
-use crate::decide::facts::words::rough_duration;
+use crate::decide::{
+    facts::words::{name_list, rough_duration},
+    rejections::undone_keys,
+};
 
 /// Says when the content is tried again by itself.
 pub(super) fn next_try(head: &Head, rollback: &RolledBack) -> Option<String> {
-    let rejected = head.rollout_state.rejected(&rollback.hash)?;
+    let rejected = head.rollout_state.rejection_of(rollback)?;
     if before_next_try(&rollback.reason).is_some() {
         return None;
     }
-    if rejected.standing == ContentStanding::Withdrawn {
-        let clause = match rejected.doubt {
-            Some(Doubt::ApiServerDown) => {
+    if rejected.is_withdrawn() {
+        let clause = match rejected.outage {
+            Some(Outage::ApiServer) => {
                 "the API server was down at that time, so it is tried once more when the pods are \
                  healthy"
             }
@@ -25,9 +29,10 @@ pub(super) fn next_try(head: &Head, rollback: &RolledBack) -> Option<String> {
     }
     let pause = rejected.retry_at?.as_second() - rejected.rollback.at.as_second();
     let why = match rejected.cause {
-        Some(RollbackCause::NeverWorked | RollbackCause::Crashed) => {
-            "since a start can fail by chance, "
-        }
+        _ if rejected.kind.has_only_values() => "",
+        _ if rejected.failed_after.is_some() => "since all pods failed as in an outage, ",
+        RollbackCause::NeverWorked => "since a start can fail by chance, ",
+        RollbackCause::Crashed | RollbackCause::Unready => "since a pod can fail by chance, ",
         _ => "",
     };
     let pause = rough_duration(pause.try_into().unwrap_or_default());
@@ -40,12 +45,15 @@ pub(super) fn explain(head: &Head, rollback: &RolledBack) -> String {
     rollback.reason.clone() + &next_try.unwrap_or_default()
 }
 
-/// The recorded cause of a rollback. The cause is never guessed from the reason, because the guess
-/// would depend on the output that the reason quotes.
-pub(super) fn cause(head: &Head, rollback: &RolledBack) -> RollbackCause {
-    let rejected = head.rollout_state.rejected(&rollback.hash);
-    let own = rejected.filter(|rejected| rejected.rollback.revision == rollback.revision);
-    (own.and_then(|own| own.cause)).unwrap_or(RollbackCause::Unknown)
+/// Names the undone values that keep later edits from the pods.
+pub(super) fn undone_values(head: &Head, retry: &str) -> Option<String> {
+    let mut all = head.rollout_state.health.rejections.iter();
+    let keys = all.find_map(undone_keys)?.keys();
+    let names: BTreeSet<_> = keys.map(|key| public_keys::describe(key)).collect();
+    Some(format!(
+        "edits that still have the undone value of {} stay away from the pods: correct that, or run {retry}",
+        name_list(names.iter().map(String::as_str))
+    ))
 }
 
 /// What a chat gets in place of a reason, if reasons of this cause may quote a check or a hook.
@@ -83,21 +91,22 @@ mod tests {
         let (at, later) = (Timestamp::UNIX_EPOCH, Some("1970-01-01T00:05:00Z"));
         let stored = "why; it is tried once more when they are well";
         let explained = "why; it is tried once more when they are healthy";
-        for (reason, standing, retry_at, expected) in [
-            ("why", "Final", None, "why"),
+        for (reason, outage, retry_at, expected) in [
+            ("why", None, None, "why"),
             (
                 "why",
-                "Final",
+                None,
                 later,
                 "why; the change is tried again after 5 min",
             ),
-            ("why", "Withdrawn", None, explained),
-            (stored, "Withdrawn", None, stored),
+            ("why", Some("OldPods"), None, explained),
+            (stored, Some("OldPods"), None, stored),
         ] {
             let entry = json!({"revision": 2, "hash": "sha256:1", "reason": reason, "at": at});
-            let rejected = json!({"rollback": entry, "standing": standing, "retryAt": retry_at});
+            let rejection =
+                json!({"rollback": entry, "cause": "Gate", "outage": outage, "retryAt": retry_at});
             let mut head = Head::next(None, 3, Bundle::default(), at);
-            (head.rollout_state.health.rejected).push(from_value(rejected).unwrap());
+            (head.rollout_state.health.rejections).push(from_value(rejection).unwrap());
             assert_eq!(explain(&head, &from_value(entry).unwrap()), expected);
         }
     }

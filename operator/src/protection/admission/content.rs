@@ -16,7 +16,7 @@ use quorate_judge::{
             Comparison, Hold, Holds,
             choose::{NewVersion, Occasion, keep_copies},
             deploy_tools::Moment,
-            rejected,
+            rejected::Review,
         },
     },
     observed::{ObservedWorkload, SourceSnapshot, TemplateId},
@@ -108,11 +108,10 @@ impl Admission<'_> {
                 .changed()
                 .filter(|source| self.is_reported(source, config, &sources));
             holds.extend(reported.map(|source| (source.clone(), Hold::Reported)));
-            let records = rejected::remember(head, &comparison, None);
-            holds.extend(
-                rejected::withheld(&records, &comparison)
-                    .map(|(source, _)| (source.clone(), Hold::Rejected)),
-            );
+            let times = Times::scaled(self.store.time_scale);
+            let review = Review::of(head, &comparison, None, (times, Timestamp::now()));
+            let withheld = review.withheld(&comparison, None).into_iter();
+            holds.extend(withheld.map(|(source, _)| (source.clone(), Hold::Rejected)));
             if occasion.honours(&Hold::FailedRelease) {
                 holds.extend(self.of_failed_release(template, &sources).await);
             }
@@ -122,7 +121,7 @@ impl Admission<'_> {
             let version = NewVersion {
                 code: &template.id.code,
                 sources: &content,
-                times: Times::scaled(self.store.time_scale),
+                times,
                 now: Timestamp::now(),
             };
             if template.id.is_stamped_for(head.revision)

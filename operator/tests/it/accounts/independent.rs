@@ -152,15 +152,7 @@ async fn a_password_gets_its_own_vote_and_hides_no_rollback() {
     assert_eq!(outcomes(&story)[0], "rolled back");
     story.size(20).await;
     assert_eq!(story.account().state, State::Stable);
-    assert!(
-        story
-            .shop
-            .head()
-            .rollout_state
-            .health
-            .rejected_parts
-            .is_empty()
-    );
+    assert!(story.shop.head().rollout_state.health.rejections.is_empty());
 }
 
 #[tokio::test(start_paused = true)]

@@ -130,7 +130,7 @@ async fn only_an_independent_password_passes_a_pin_and_is_offered_again() {
         reject(&story).await;
         let state = story.shop.head().rollout_state;
         assert_eq!(
-            state.health.rejected[0].offered_since.is_some(),
+            state.health.rejections[0].kind == quorate_crds::RejectedKind::Independent,
             is_independent
         );
         story.pin(story.shop.head().revision).await;

@@ -42,7 +42,12 @@ async fn an_undone_edit_stays_out_until_it_is_corrected_or_retried() {
         story.follow().await;
         has(&story, if is_corrected { 8 } else { 400 }, "hunter3");
         assert_eq!(story.account().state, State::Stable);
-        assert_eq!(story.shop.head().rollout_state.health.undone_edit, None);
+        let rejections = story.shop.head().rollout_state.health.rejections;
+        assert!(
+            rejections
+                .iter()
+                .all(|of| of.undone.iter().flatten().count() == 0)
+        );
     }
 }
 
@@ -71,10 +76,7 @@ async fn the_edit_of_another_source_does_not_bring_an_undone_edit_back() {
             .await;
         assert_eq!(story.shop.head().hash, before);
         story.shop.shows("Stalled", "True RolledBack");
-        notes(
-            &story,
-            "until the undone change in configmap/web-prod is corrected",
-        );
+        notes(&story, "the undone value of /pool/size");
         if is_corrected {
             size(&story, 8, 3).await;
         } else {
@@ -84,6 +86,48 @@ async fn the_edit_of_another_source_does_not_bring_an_undone_edit_back() {
         let size = if is_corrected { "size: 8" } else { "size: 400" };
         assert!(file.contains(size) && file.contains("blue"), "{file}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_edit_of_another_key_does_not_bring_an_undone_value_back() {
+    for end in ["corrected", "retried"] {
+        let story = immediate(json!({})).await;
+        size(&story, 400, 1).await;
+        let revision = undo(&story).await;
+        write(&story, "web-prod", "pool: {size: 400}\ncolor: blue", 2).await;
+        rotate(&story, "hunter3", 3).await;
+        story.follow().await;
+        has(&story, 20, "hunter3");
+        assert!(!story.shop.published().contains("blue"));
+        story.shop.shows("Stalled", "True RolledBack");
+        notes(&story, "the undone value of /pool/size");
+        if end == "corrected" {
+            write(&story, "web-prod", "pool: {size: 20}\ncolor: blue", 4).await;
+        } else {
+            story.shop.command(names::RETRY, &revision).await;
+        }
+        story.follow().await;
+        has(&story, if end == "corrected" { 20 } else { 400 }, "hunter3");
+        assert!(story.shop.published().contains("blue"), "{end}");
+        assert_eq!(story.account().state, State::Stable, "{end}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_undo_after_a_revert_names_the_change_that_it_takes_back() {
+    let rules = json!({"validation": {"rules": [{"rule": "!has(self.color)"}]}});
+    let story = immediate(rules).await;
+    size(&story, 400, 1).await;
+    write(&story, "web-prod", "pool: {size: 400}\ncolor: red", 2).await;
+    assert_eq!(story.account().state, State::Held);
+    size(&story, 400, 3).await;
+    let revision = story.shop.head().revision;
+    let announced = story.account().change_of(revision).unwrap().subject();
+    undo(&story).await;
+    has(&story, 20, "hunter2");
+    let told = story.account().change.unwrap().subject();
+    assert!(told.contains("size") && !told.contains("color"), "{told}");
+    assert_eq!(announced, told);
 }
 
 #[tokio::test(start_paused = true)]

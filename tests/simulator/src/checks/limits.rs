@@ -29,7 +29,7 @@ fn rollback_has_cause(trace: &Trace) -> Result<(), String> {
         let (before, after) = (&write.before.rollout_state, &write.after.rollout_state);
         // The rollback of an edit is shown again after the trial of a password.
         let is_new = |revision| {
-            let of_parts = before.health.rejected_parts.iter();
+            let of_parts = before.health.rejections.iter();
             let mut known = (before.rolled_back.iter()).chain(of_parts.map(|of| &of.rollback));
             known.all(|old| old.revision != revision)
         };

@@ -141,11 +141,15 @@ fn specs_of<'a>(trace: &'a Trace, step: &Transition<'_>) -> impl Iterator<Item =
 /// Content that was rolled back returns under a new number, and only by `retry` or for a reason
 /// that the status gives. Other content in between makes it a new change.
 fn no_second_try(trace: &Trace) -> Result<(), String> {
-    let mut standing = None;
+    let (mut standing, mut published) = (None, 0);
     for Transition {
         at, before, after, ..
     } in trace.transitions()
     {
+        // A published Secret that was lost has taken its rejections along.
+        if std::mem::replace(&mut published, after.revision) != before.revision {
+            standing = None;
+        }
         // The write that ends a rollback comes before the one that begins the next trial.
         let rollback = before.rollout_state.rolled_back.as_ref();
         standing = rollback.map(|last| (last, at)).or(standing);

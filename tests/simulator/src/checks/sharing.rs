@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use quorate_crds::{Doubt, head::Head, names};
+use quorate_crds::{ReturnReason, head::Head, names};
 use quorate_testing::{history::Check, require};
 
 use super::{heads, values};
@@ -71,11 +71,14 @@ fn rejected_edit_stays(trace: &Trace) -> Result<(), String> {
         // An edit gets another try if a value may have been to blame.
         let mut records = trace
             .heads()
-            .flat_map(|(_, head)| &head.rollout_state.health.rejected);
+            .flat_map(|(_, head)| &head.rollout_state.health.rejections);
         let is_doubted = records.any(|content| {
             let is_about_it =
                 content.rollback.revision == revision || content.rollback.hash == *hash;
-            is_about_it && content.doubt == Some(Doubt::DuringRotation)
+            is_about_it
+                && content
+                    .last_try
+                    .is_some_and(|last| last.reason == ReturnReason::Changed)
         });
         if rejected["badEdit"] != true || !is_unique || is_doubted {
             continue;

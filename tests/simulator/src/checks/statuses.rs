@@ -3,10 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use quorate_crds::{DistributedConfig, ReturnReason, Span, WorkloadState};
-use quorate_judge::decide::{
-    rejected_changes::{ReturnRule, Way},
-    rollout_of,
-};
+use quorate_judge::decide::rollout_of;
 use quorate_sim_kernel::now;
 use quorate_testing::require;
 use serde::Deserialize;
@@ -135,7 +132,7 @@ pub fn true_words(trace: &Trace) -> Result<(), String> {
     Ok(())
 }
 
-/// Each return that a status has shown has had its event, and a reason that serves such a config.
+/// Each return that a status has shown has had its event.
 pub fn returns_are_told(trace: &Trace) -> Result<(), String> {
     for write in trace.of("DistributedConfig") {
         let returned = &write.after["status"]["returned"];
@@ -143,12 +140,6 @@ pub fn returns_are_told(trace: &Trace) -> Result<(), String> {
             continue;
         }
         let reason = ReturnReason::deserialize(&returned["reason"]).unwrap();
-        let is_protected = write.after["spec"]["workload"].is_object();
-        let serves = ReturnRule::of(reason).serves;
-        let is_served = serves
-            .iter()
-            .any(|way| (*way == Way::Protection) == is_protected);
-        require!(is_served, "the table of returns lacks a way for {returned}");
         let note = format!(
             "revision {}: {} ({reason:?})",
             returned["revision"],

@@ -116,6 +116,15 @@ fn step_size(trace: &Trace) -> Result<(), String> {
             })
         });
         let most = asked(step, pods.len());
+        // A canary pod that has fallen silent keeps its place beside its successor.
+        let lost = choice
+            .write
+            .after
+            .rollout_state
+            .health
+            .lost_canaries
+            .as_ref();
+        let most = most + lost.map_or(0, |lost| lost.successors.len());
         pods.retain(PodView::surely_follows);
         let chosen = count(&pods, |pod| pod.is_chosen(choice.after));
         require!(

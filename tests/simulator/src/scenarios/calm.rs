@@ -35,7 +35,12 @@ pub fn run(world: &mut World) {
         pods.len(),
         pods.iter().filter(|pod| node::is_picky(pod)).count(),
     );
+    let rollout = &world.get("DistributedConfig", "web")["spec"]["rollout"];
     let is_accepted = match () {
+        // A bake time does not end while a pod is unready.
+        () if !rollout["bakeTime"].is_null() && pods.iter().any(|pod| node::is_fragile(pod)) => {
+            None
+        }
         () if rules.is("Immediate") => Some(rejecting <= rules.tolerated(total)),
         () if rules.is("Quorum") => Some(total - rejecting >= rules.quorum(total)),
         // It depends on the pods that are chosen.

@@ -134,7 +134,7 @@ pub fn is_reconciled(world: &World) -> Result<(), String> {
     };
     let rolled_back = state.rolled_back.as_ref().map(values_of);
     // After the rollback of an edit, its password is tried alone, and can be rolled back too.
-    let mut earlier = state.health.rejected_parts.iter();
+    let mut earlier = state.health.rejections.iter();
     let are_both_rejected = earlier.any(|edit| values_of(&edit.rollback) == desired)
         && (rolled_back.as_ref()).is_some_and(|last| last["password"] == desired["password"]);
     let restart = &status["restarts"][0];

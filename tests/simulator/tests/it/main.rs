@@ -82,9 +82,9 @@ fn the_first_seeds_of_protected_workloads_keep_all_promises() {
 
 #[test]
 fn the_first_seeds_of_verdicts_keep_all_promises() {
-    let summary = simulate("--from 900 --seeds 50") + &simulate("--from 1900 --seeds 2");
+    let summary = simulate("--from 900 --seeds 50") + &simulate("--from 1900 --seeds 8");
     // The first story and the last.
-    for told in ["each-workload", "edit-beside-a-password"] {
+    for told in ["each-workload", "start-in-an-outage"] {
         assert!(summary.contains(told), "no {told}: {summary}");
     }
 }

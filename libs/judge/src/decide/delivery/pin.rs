@@ -87,6 +87,8 @@ pub struct RestartInputs<'a> {
     pub templates: Templates,
     /// The last generation that changed which files an existing output has.
     pub remapped: Option<i64>,
+    /// Whether a person has forced the published revision on, which ends the settle time.
+    pub is_forced: bool,
     /// The times in which nobody has seen the workloads.
     pub sight: Sight,
     /// The current time.
@@ -276,7 +278,7 @@ impl RestartInputs<'_> {
     pub fn time_left(&self, restart: &RestartStatus) -> Option<Duration> {
         let last = last_progress(restart);
         let (limit, since) = match restart.state {
-            Pending => (settle_time(self.spec), last),
+            Pending if !self.is_forced => (settle_time(self.spec), last),
             Restarting => (
                 rollout_of(self.spec).progress_deadline(),
                 self.sight.shift(last, self.now),

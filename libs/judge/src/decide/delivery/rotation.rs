@@ -106,11 +106,7 @@ pub fn for_version<'a>(head: &'a Head, hash: &str, code: &str) -> Option<&'a Rot
 /// Whether the published revision takes back several changes, as after a late failure.
 #[must_use]
 pub fn skips_a_change(head: &Head) -> bool {
-    let state = &head.rollout_state;
-    let last = state
-        .rolled_back
-        .as_ref()
-        .and_then(|rollback| state.rejected(&rollback.hash));
+    let last = head.rollout_state.standing_rejection();
     head.restored.is_some() && last.is_some_and(|last| last.alternative > head.restored)
 }
 

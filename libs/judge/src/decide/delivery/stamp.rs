@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
 use quorate_crds::{
-    DistributedConfigSpec,
+    DistributedConfigSpec, Rejection,
     RestartState::{self, Failed, Held, Paused, Pending, Restarted, Restarting, Unchanged},
     RestartStatus, Rollout,
     head::Head,
@@ -151,12 +151,14 @@ impl Restart<'_> {
         let content = self.workload.current().and_then(TemplateVersion::hash);
         let has_rejected_content = content
             .and_then(|hash| state.rejected(hash))
-            .is_some_and(|rejected| !rejected.standing.has_returned());
+            .is_some_and(Rejection::stands);
+        let is_forced = self.inputs.control.force_promote == Some(head.revision);
         match () {
             // A password of the skipped changes is about to be published again.
             () if skips_a_change(head) => Duration::from_secs(Times::WATCH_LAG.cast_unsigned()),
             () if head.restored.is_some()
                 || has_rejected_content
+                || is_forced
                 || (self.workload.template.stamp.is_none() && state.baking_since.is_none()) =>
             {
                 Duration::ZERO

@@ -14,6 +14,8 @@ pub struct Traits {
     pub outlasts_readiness: bool,
     /// A person or a check has refused the content, so no failure of other content brings it back.
     pub is_refusal: bool,
+    /// Pods that worked have stopped working, as they do with a password that is not valid.
+    pub may_be_a_password: bool,
 }
 
 impl Traits {
@@ -26,15 +28,21 @@ impl Traits {
             can_be_late: false,
             outlasts_readiness: false,
             is_refusal: false,
+            may_be_a_password: false,
+        };
+        let broken = Self {
+            may_be_a_password: true,
+            ..none
         };
         #[rustfmt::skip]
         let traits = match cause {
             Cause::Aborted => Self { outlasts_readiness: true, is_refusal: true, ..none },
             Cause::VotedDown | Cause::RefusedByCanary | Cause::RefusedBeforeRestart => Self { is_refusal: true, ..none },
-            Cause::Gate => Self { outlasts_readiness: true, ..none },
-            Cause::Crashed => Self { can_be_late: true, ..none },
-            Cause::NeverWorked | Cause::Unready => Self { is_weak_evidence: true, can_be_late: true, ..none },
-            Cause::Deadline | Cause::SharedOutage => Self { is_weak_evidence: true, ..none },
+            Cause::Gate => Self { outlasts_readiness: true, ..broken },
+            Cause::Crashed => Self { can_be_late: true, ..broken },
+            Cause::NeverWorked | Cause::Unready => Self { is_weak_evidence: true, can_be_late: true, ..broken },
+            Cause::SharedOutage => Self { is_weak_evidence: true, ..broken },
+            Cause::Deadline => Self { is_weak_evidence: true, ..none },
             Cause::Rejected | Cause::Unknown => none,
         };
         traits

@@ -77,8 +77,6 @@ pub struct ProtectedFacts {
     pub is_undone: bool,
     /// The Job that a pending release of the workload runs as a hook.
     pub running_hook: Option<String>,
-    /// The Unix second since which another workload works with a Secret of the last rollback.
-    pub peer_has_secret_since: Option<i64>,
     /// Why a new version can get no copies. It is looked for only while that matters.
     pub copy_obstacle: Option<CopyObstacle>,
 }

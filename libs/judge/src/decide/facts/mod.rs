@@ -7,6 +7,7 @@ mod inputs_hash;
 mod pod_table;
 pub mod proofs;
 mod rule;
+mod split;
 mod times;
 mod types;
 pub mod words;
@@ -21,6 +22,7 @@ pub use inputs::*;
 pub use inputs_hash::{inputs_hash, secrets_hash, shared_digest};
 pub use pod_table::{AccessWait, FixedContent, PodRow, PodTable, Runs};
 pub use rule::Rule;
+pub use split::Split;
 pub use times::{Arrival, Phase, Timeline, Times, Window};
 pub use types::*;
 

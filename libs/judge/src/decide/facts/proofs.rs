@@ -26,6 +26,13 @@ pub fn with_any_code<'a>(head: &'a Head, hash: &str) -> Option<&'a Proof> {
     all.find(|proof| proof.hash == hash)
 }
 
+/// The proof of the published content, if its trial has passed and pods are still being replaced.
+#[must_use]
+pub fn of_running_bake(head: &Head) -> Option<&Proof> {
+    let since = head.rollout_state.baking_since?;
+    with_any_code(head, &head.hash).filter(|proof| proof.at > since)
+}
+
 /// The starts of pods with a sidecar and this code, newest first.
 pub fn starts<'a>(head: &'a Head, code: Option<&'a str>) -> impl Iterator<Item = &'a KnownStart> {
     let all = head.rollout_state.health.starts.iter();

@@ -11,6 +11,8 @@ pub enum Rule {
     InputsStored,
     /// Pinned content needs a revision of its own before an independent value passes the pin.
     PinLacksRevision,
+    /// Another rejection blocks the desired content, or a further try has other content.
+    RejectionFollows,
     /// The pod specs, restarts or Jobs of the workloads have changed.
     ReleasesChanged,
     /// Another object has the name of the published Secret.
@@ -87,15 +89,13 @@ pub enum Rule {
     ProvenanceChanged,
     /// The published content is the desired one.
     UpToDate,
-    /// The desired content was rolled back earlier.
-    RejectionRecalled,
     /// The old files give a line of the log that was taken for a refusal.
     UsualLinesLearned,
     /// Pods fail on the restored revision too, so a still older one is restored.
     OlderRevisionTried,
     /// A change that was rolled back is tried again.
     ChangeReturns,
-    /// The record of a rollback gets a doubt, or the present inputs.
+    /// The record of a rollback gets a sign of an outage, or the present inputs.
     RejectionAmended,
     /// The desired content stays rolled back.
     ChangeStaysRejected,

@@ -119,12 +119,18 @@ impl Times {
         self.long(120)
     }
 
-    /// The pause before content on which pods could not start is tried again, after so many
-    /// retries; `None` if there is no further retry.
+    /// The pause before a change is tried again, after so many retries; `None` if there is no
+    /// further retry.
     #[must_use]
     pub fn retry_pause(self, retries: u8) -> Option<i64> {
         let pause = [120, 300].get(usize::from(retries))?;
         Some(self.long(*pause))
+    }
+
+    /// The same for Secrets with which no pod has served.
+    #[must_use]
+    pub fn secret_pause(self, retries: u8) -> i64 {
+        self.long(120 << retries.min(10))
     }
 
     /// The pause before the refused value of an independent Secret is offered again, after so many

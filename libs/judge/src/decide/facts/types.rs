@@ -1,14 +1,16 @@
 //! The types of decisions.
 
+use std::sync::Arc;
+
 use jiff::Timestamp;
 use quorate_crds::{
-    ActiveRollout, DistributedConfigSpec, RollbackCause, RolledBack, RolloutState, Span,
+    ActiveRollout, DistributedConfigSpec, PartSet, RollbackCause, RolledBack, RolloutState, Span,
     head::{Bundle, Head},
 };
 use quorate_resolve::Problems;
 use sha2::{Digest, Sha256};
 
-use super::{RolloutInputs, Rule};
+use super::{RolloutInputs, Rule, Split};
 use crate::observed::{Log, ObservedCandidate, ObservedHead, PublishedHead, Version};
 
 /// The content that the layers produce.
@@ -28,6 +30,10 @@ pub struct Desired {
     /// Whether the content leaves out the rejected changes of other sources. The rollback of those
     /// changes then stays in force.
     pub keeps_rollback: bool,
+    /// The sources, if they can be divided into parts.
+    pub split: Arc<Split>,
+    /// The parts of this content.
+    pub parts: PartSet,
     /// Which of the sources' changes it has.
     pub extent: Extent,
     /// Whether it differs from the published content only in values that are meant for the pods of
@@ -73,6 +79,8 @@ impl Desired {
             provenance: provenance_hash(&bundle),
             secrets: None,
             keeps_rollback: false,
+            split: Arc::default(),
+            parts: PartSet::new(),
             extent: Extent::Whole,
             is_rotation: false,
             changes_only_secrets: false,

@@ -11,40 +11,38 @@
 //! | edit 1, password 1 | edit 3, password 2 | edit 2; password 2 | edit 3, password 1 |
 //!
 //! If a rollback or a pin removes an edit and a value together, the edit gets the blame, and the
-//! value gets a try of its own. The edit gets another try if the value fails alone too, or if the
-//! edit failed on a canary while the value was new. That try waits until the value is published or
-//! rejected.
+//! value gets a try of its own.
 //!
 //! A Secret that is not independent may need the edit, so it differs in these points:
 //!
 //! - It is *bound* to an edit that was written together with it, and shares the fate of that edit.
 //! - Each edit takes it along, unless a person has rolled it back.
-//! - If it fails without a rejected edit, both are tried together.
-//! - It passes no pin, and is not offered again.
+//! - It passes no pin.
 
 mod blame;
+mod wishes;
 mod writes;
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use quorate_crds::{
-    AppliedPin, DistributedConfigSpec, RejectedParts, ReleaseStage, RollbackCause, RolledBack,
-    RolloutState, head::Head,
+    AppliedPin, DistributedConfigSpec, PartSet, Rejection, ReleaseStage, RolledBack, head::Head,
 };
 use quorate_resolve::inputs::Parts;
 
 use super::{
-    facts::{Action, Desired, Extent, RestoreReason, RolloutInputs, Times},
-    rejected_changes::{RejectedChanges, of_revision},
+    facts::{Action, Desired, Extent, RestoreReason, RolloutInputs, Split, Times},
+    rejections::Blocking,
     verdict::archive::archived_as,
 };
 use crate::observed::Log;
 
+pub use wishes::{Situation, Wish};
 pub use writes::Writes;
 
 /// Some parts, by their digests.
-pub type Choice = BTreeSet<String>;
+pub type Choice = PartSet;
 
 /// The published inputs beside the present ones.
 pub struct Comparison<'a> {
@@ -60,6 +58,10 @@ pub struct Comparison<'a> {
     pub binds_secrets: bool,
     /// Whether a pin keeps the edit back.
     pub is_pinned: bool,
+    /// The revision that a person has asked to retry.
+    pub retry: Option<i64>,
+    /// The parts for the list of rejections, which [`Self::divided`] fills in.
+    pub split: Arc<Split>,
     /// The windows of time.
     pub times: Times,
     /// The current time.
@@ -67,11 +69,38 @@ pub struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    /// The rollback that keeps content with these parts from the pods.
+    /// Fills in the parts for the list of rejections. What a pin keeps back is not among them.
     #[must_use]
-    pub fn rejection(&self, parts: &Choice) -> Option<&RejectedParts> {
-        let mut all = self.head.rollout_state.health.rejected_parts.iter();
-        all.find(|rejected| rejected.parts.is_subset(parts))
+    pub fn divided(self) -> Self {
+        let loose = self.loose_values().map(|(_, part)| part.clone());
+        let secrets: Choice = loose.filter(|part| !self.is_undone(part)).collect();
+        let split = Split {
+            published: self.published.all(),
+            written: if self.is_pinned {
+                self.with(&secrets)
+            } else {
+                self.written.all()
+            },
+            secrets,
+        };
+        Self {
+            split: Arc::new(split),
+            ..self
+        }
+    }
+
+    fn blocking(&self) -> Blocking<'_> {
+        Blocking {
+            state: &self.head.rollout_state,
+            split: &self.split,
+            retry: self.retry,
+        }
+    }
+
+    /// The rejection that keeps content with these parts from the pods.
+    #[must_use]
+    pub fn rejection(&self, parts: &Choice) -> Option<&Rejection> {
+        self.blocking().of_parts(parts)
     }
 
     /// Whether a pin has rolled this value back.
@@ -84,12 +113,10 @@ impl Comparison<'_> {
     /// Whether a person has rolled this value back by itself, and has written none of the values
     /// again that were rolled back with it.
     fn was_aborted(&self, part: &String) -> bool {
-        let state = &self.head.rollout_state;
-        state.health.rejected_parts.iter().any(|known| {
-            known.parts.contains(part)
+        self.blocking().standing().any(|known| {
+            known.is_aborted()
+                && known.parts.contains(part)
                 && !known.parts.contains(&self.written.edit)
-                && known.parts.is_subset(&self.written.all())
-                && state.rollback_cause(&known.rollback) == RollbackCause::Aborted
         })
     }
 
@@ -234,6 +261,16 @@ impl Comparison<'_> {
             is_rotation: self.is_rotation(parts, &content.hash),
             changes_only_secrets: parts.edit == self.published.edit
                 && changed.all(|name| name.starts_with("secret/")),
+            ..self.with_parts(parts, content)
+        }
+    }
+
+    /// Notes in the content with these parts how it stands to the rejections.
+    #[must_use]
+    pub fn with_parts(&self, parts: &Parts, content: Desired) -> Desired {
+        Desired {
+            split: Arc::clone(&self.split),
+            parts: parts.all(),
             ..content
         }
     }
@@ -255,45 +292,9 @@ impl Comparison<'_> {
             });
         content.dependent == self.published.dependent || passes_a_release
     }
-
-    /// The rollback that `retry` ends, and that may end by itself. This is the newest rollback
-    /// whose parts the sources still have, unless an offer is due for an earlier
-    /// rollback. A Secret that has failed without the edit comes before that edit, because the pods
-    /// need it as soon as their password is revoked.
-    #[must_use]
-    pub fn standing(&self) -> Option<&RejectedParts> {
-        let mut parts = self.written.all();
-        parts.retain(|part| !self.is_pinned || *part != self.written.edit && !self.is_undone(part));
-        let state = &self.head.rollout_state;
-        let is_offered = |known: &&RejectedParts| {
-            let content = of_revision(state, known.rollback.revision);
-            let is_due = content.is_some_and(|content| {
-                let is_time = content.retry_at.is_some_and(|at| at <= self.now);
-                content.offered_since.is_some() && (is_time || content.standing.has_returned())
-            });
-            is_due && known.parts.is_subset(&parts)
-        };
-        let offered = state.health.rejected_parts.iter().find(is_offered);
-        let without_edit = state.health.rejected_parts.iter().find(|known| {
-            self.has_edit()
-                && !self.is_pinned
-                && known.parts.contains(&self.published.edit)
-                && known.parts.is_subset(&self.with(&known.parts))
-        });
-        offered.or(without_edit).or_else(|| self.rejection(&parts))
-    }
 }
 
-/// The state in which a rollback applies to the content with this hash. That content has the same
-/// rejected parts, together with newer parts.
-#[must_use]
-pub fn carry_over(head: &Head, rollback: &RolledBack, hash: &str) -> RolloutState {
-    let mut state = head.rollout_state.clone();
-    RejectedChanges::of(&mut state).carry_over_values(rollback, hash);
-    state
-}
-
-/// Updates the records of pins and parts in `head`, which an action has made of `before`.
+/// Updates the records of pins and victims in `head`, which an action has made of `before`.
 pub(super) fn record(
     spec: &DistributedConfigSpec,
     action: &Action,
@@ -323,12 +324,9 @@ pub(super) fn record(
             };
             health.pin = spec.has_independent_source().then(|| Box::new(pin));
         }
-        (Action::Publish(desired), _) if desired.extent == Extent::Whole => {
-            RejectedChanges::of(&mut head.rollout_state).forget_parts(|_| true);
-        }
         // New values may be published before the pods have recovered from a rollback. The affected
         // pods stay on record, so that they are still replaced and their failures count.
-        (Action::Publish(_), Some(before)) => {
+        (Action::Publish(desired), Some(before)) if desired.extent != Extent::Whole => {
             let earlier = &before.rollout_state;
             health.victims.clone_from(&earlier.health.victims);
             let is_recent = |rollback: &&RolledBack| {

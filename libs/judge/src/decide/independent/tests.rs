@@ -30,6 +30,8 @@ fn describe(head: &Head, written: [u8; 4], content: [u8; 4]) -> (bool, bool) {
         writes: &Writes::default(),
         binds_secrets: false,
         is_pinned: false,
+        retry: None,
+        split: Arc::default(),
         times: Times::default(),
         now: Timestamp::UNIX_EPOCH,
     };

@@ -11,7 +11,7 @@ use crate::{
     decide::{
         facts::{PodRow, RolloutInputs, Times},
         pods::{self, Exposure, Groups, Victims},
-        rejected_changes::LAST_EXCUSE,
+        rejections::LAST_EXCUSE,
     },
     observed::{Pod, health::Lifetime, logs::Topic},
 };
@@ -95,7 +95,7 @@ impl Assignment {
                 return None;
             }
             let earlier = returned
-                .filter(|returned| returned.retries > 0 || returned.excuses > 0)
+                .filter(|returned| !returned.is_first_failure())
                 .and_then(|returned| returned.logs.clone());
             let flood = (inputs.logs.verdict().or(earlier)).filter(|of| of.lines.is_empty());
             let usual_failures = flood.map(|verdict| verdict.usual_failures);
@@ -184,7 +184,7 @@ impl<'a> Chooser<'a> {
         // What an earlier change did to the pod must not excuse this one.
         let unproven = (health.unproven_since).and_then(|at| Timestamp::from_second(at).ok());
         let until = unproven.map_or(switch, |at| at.min(switch));
-        let rejected = self.head.rollout_state.health.rejected.iter();
+        let rejected = self.head.rollout_state.health.rejections.iter();
         let rollbacks = rejected.map(|rejected| rejected.rollback.at.as_second());
         let earlier_switch = unproven
             .is_none()
@@ -212,7 +212,7 @@ impl<'a> Chooser<'a> {
                 let proven = &head.rollout_state.proven;
                 let is_unproven = !proven.is_empty() && proven.iter().all(|of| of.hash != *hash);
                 let is_rejected = (head.rollout_state.rejected(hash))
-                    .is_some_and(|rejected| !rejected.standing.has_returned());
+                    .is_some_and(quorate_crds::Rejection::stands);
                 is_rejected || (inputs.workload.is_some() && is_unproven)
             })
         };

@@ -45,8 +45,8 @@ fn trial(head: &Head, inputs: &RolloutInputs) -> Option<Topic> {
 /// The verdict of the logs that keeps a change from the pods. A later rollback may hide it, and a
 /// password must not be lost for that.
 fn standing_verdict(head: &Head) -> Option<&LogVerdict> {
-    let all = head.rollout_state.health.rejected.iter();
-    all.filter(|rejected| !rejected.standing.has_returned())
+    let all = head.rollout_state.health.rejections.iter();
+    all.filter(|rejected| rejected.stands())
         .find_map(|rejected| rejected.logs.as_ref())
 }
 

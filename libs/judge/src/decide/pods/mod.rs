@@ -24,7 +24,10 @@ mod victims;
 use quorate_crds::{ActiveRollout, Rollout, Span, Strategy, head::Head};
 use quorate_protection::bake;
 
-use super::facts::{Arrival, Defaults, RolloutInputs, Runs, Times, Window, proofs};
+use super::{
+    facts::{Arrival, Defaults, RolloutInputs, Runs, Times, Window, proofs},
+    rejections::least_bake_time,
+};
 use crate::observed::{Part, Pod};
 
 pub use exposure::{Baseline, Exposure};
@@ -109,7 +112,12 @@ fn ended(revision: i64, inputs: &RolloutInputs) -> impl Iterator<Item = Exposure
 #[must_use]
 pub fn starts(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Starts {
     let (usual, arrival) = if let Some(code) = inputs.code() {
-        let alike = proofs::of_code(head, code).or(head.rollout_state.proven.first());
+        // The first pods of a rollout are no measure for its later ones.
+        let early = proofs::of_running_bake(head);
+        let all = || (head.rollout_state.proven.iter()).filter(|proof| Some(*proof) != early);
+        let alike = all()
+            .find(|proof| proof.code == *code)
+            .or_else(|| all().next());
         (alike.map(|proof| proof.start), Arrival::Stamp { code })
     } else {
         let earlier = inputs.pods.fixed().filter(|pod| !pod.has(head));
@@ -179,7 +187,8 @@ pub fn bake_time_of_head(
         return bake_time(asked, pods);
     }
     let notices = (pods.iter()).map(|exposure| exposure.pod.health.probes.readiness_notice);
-    bake::seconds(asked, inputs.protected.has_own_bake_time, notices)
+    let usual = bake::seconds(asked, inputs.protected.has_own_bake_time, notices);
+    usual.max(least_bake_time(head, &head.hash))
 }
 
 /// Judges a candidate in a step with this bake time, in which `allowed` pods may still fail.

@@ -8,16 +8,16 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use quorate_crds::{
-    DistributedConfigSpec, RejectedParts, Release, ReleaseContent, ReleaseStage, Releases,
-    ReplicaState, ReturnReason, RolledBack, RolloutState, Strategy,
+    DistributedConfigSpec, RejectedKind, Rejection, Release, ReleaseContent, ReleaseStage,
+    Releases, ReplicaState, RolledBack, RolloutState, Strategy,
 };
 
-use super::{Step, change::Standing};
+use super::{NEW_PODS, Step, change::Standing};
 use crate::{
     decide::{
         facts::{Desired, RolloutInputs, Times, rollout_of},
         pods::Exposure,
-        rejected_changes::{Occasion, RejectedChanges, of_revision},
+        rejections::Rejections,
         rollout,
     },
     observed::{ObservedCandidate, ReplicaReport},
@@ -233,18 +233,13 @@ impl<'a> Step<'a> {
             ),
         };
         let record = before.rejected(&rollback.hash);
-        let is_verdict_outdated = record.is_none_or(|record| record.judges.is_subset(replaced));
+        let is_verdict_outdated = record.is_none_or(|record| record.pod_specs.is_subset(replaced));
         // Under Immediate, a try costs all pods of the other workloads.
         let costs_little = rollout_of(spec).strategy != Strategy::Immediate;
-        let reason = if came_with_it && is_verdict_outdated {
-            ReturnReason::OnlyOldPodsRejected
-        } else if self.cannot_start(release) && (is_verdict_outdated || costs_little) {
-            ReturnReason::NewPodsCannotStart
-        } else {
-            return;
-        };
-        let may_try = !desired.is_rotation && !spec.suspend;
-        if may_try && self.bring_back(state, rollback, reason, Occasion::Release(own)) {
+        let has_new_judges = (came_with_it && is_verdict_outdated)
+            || (self.cannot_start(release) && (is_verdict_outdated || costs_little));
+        let may_try = !desired.is_rotation && !spec.suspend && is_untried(own, rollback);
+        if has_new_judges && may_try && self.bring_back(state, rollback, NEW_PODS) {
             release.content = Some(ReleaseContent {
                 harms_predecessors: true,
                 ..trial(&desired.hash, before.highest.max(self.head.revision))
@@ -268,38 +263,36 @@ impl<'a> Step<'a> {
             return;
         }
         let before = &self.head.rollout_state;
-        let record_of = |parts: &RejectedParts| of_revision(before, parts.rollback.revision);
-        let mut records = before.health.rejected_parts.iter().filter_map(record_of);
-        // Only independent values are offered again.
-        let Some(edit) = records.find(|record| record.offered_since.is_none()) else {
+        let has_parts = |rejection: &Rejection| rejection.stands() && !rejection.parts.is_empty();
+        let mut all = before.health.rejections.iter();
+        let Some(edit) = all.find(|of| has_parts(of) && of.kind != RejectedKind::Independent)
+        else {
             return;
         };
         let rollback = &edit.rollback;
         let written_at = self.written_at(rollback.revision).unwrap_or(rollback.at);
-        if edit.judges.is_empty() || !edit.judges.is_subset(replaced) {
-            return;
-        }
-        let reason = if Self::came_with(release, written_at) {
-            ReturnReason::OnlyOldPodsRejected
-        } else if self.cannot_start(release) {
-            ReturnReason::NewPodsCannotStart
-        } else {
-            return;
-        };
+        let is_verdict_outdated = !edit.pod_specs.is_empty() && edit.pod_specs.is_subset(replaced);
+        let is_needed = Self::came_with(release, written_at) || self.cannot_start(release);
         let own = (release.content.as_ref()).filter(|content| content.hash == rollback.hash);
-        if !self.bring_back(state, rollback, reason, Occasion::Release(own)) {
+        let is_due = is_verdict_outdated && is_needed && is_untried(own, rollback);
+        if !is_due || !self.bring_back(state, rollback, NEW_PODS) {
             return;
         }
         // Whatever the new pods have rejected, they lacked the edit.
-        RejectedChanges::of(state).forget_parts(|parts| {
-            record_of(parts).is_some_and(|record| record.judges.contains(&release.current.digest))
-        });
+        Rejections::of(state)
+            .forget(|other| has_parts(other) && other.pod_specs.contains(&release.current.digest));
         release.content = Some(ReleaseContent {
             stage: ReleaseStage::Yielding,
             harms_predecessors: true,
             ..trial(&rollback.hash, before.highest.max(self.head.revision))
         });
     }
+}
+
+/// Whether a release has yet to try the change of a rollback, given its record of that change. One
+/// that was rejected before may have been written again for this release.
+fn is_untried(own: Option<&ReleaseContent>, rollback: &RolledBack) -> bool {
+    own.is_none_or(|own| own.stage == ReleaseStage::Trying && rollback.revision <= own.after)
 }
 
 fn trial(hash: &str, after: i64) -> ReleaseContent {

@@ -292,6 +292,7 @@ pub(super) fn list_pods(state: &mut RolloutState, head: &Head, inputs: &RolloutI
                     stage: FallbackStage::Started,
                     at: head.decided_at,
                     is_hold: true,
+                    has_started: false,
                 };
                 all.pods.insert(id, own);
             }

@@ -35,15 +35,14 @@ mod way_back;
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ContentStanding, Release, ReleaseStage, ReturnReason, RollbackCause, RolledBack, Rollout,
-    RolloutState, head::Head,
+    Rejection, Release, ReleaseStage, RollbackCause, RolledBack, Rollout, RolloutState, head::Head,
 };
 
 use self::{change::Change, jobs::Jobs};
 use super::{
     facts::{Action, DecisionInput, RolloutInputs, Times},
     pods::Exposure,
-    rejected_changes::{Comeback, Occasion, RejectedChanges, may_return},
+    rejections::{Facts, Rejections, next_try},
 };
 use crate::observed::{Pod, ReplicaReport};
 
@@ -107,10 +106,10 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
         change,
     };
     jobs.update(&mut state.health);
-    if let Some((rollback, comeback)) = outdated
+    if let Some(rollback) = outdated
         && state.rolled_back.as_ref() == Some(rollback)
     {
-        RejectedChanges::of(&mut state).bring_back(rollback, comeback);
+        end_rejection(&mut state, (head, inputs), rollback, NEW_PODS);
     }
     holds::list_pods(&mut state, head, inputs);
     // The order of two pod specs is not worth a guess from an old list.
@@ -118,6 +117,36 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
         _ if !inputs.relisted => Action::Relist,
         state => Action::UpdateRollout(Box::new(state)),
     })
+}
+
+/// The facts if other pods would get a rejected change than those that have judged it.
+const NEW_PODS: Facts = Facts {
+    has_changed: true,
+    ..Facts::NONE
+};
+
+/// Asks whether these facts end a rollback, and returns whether its content is tried again. Several
+/// workloads may ask for the same try, which counts once.
+fn end_rejection(
+    state: &mut RolloutState,
+    (head, inputs): (&Head, &RolloutInputs),
+    rollback: &RolledBack,
+    facts: Facts,
+) -> bool {
+    let Some(rejection) = head.rollout_state.rejection_of(rollback) else {
+        return false;
+    };
+    let Some(reason) = next_try(rejection, &facts) else {
+        return false;
+    };
+    if state.health.rejections.contains(rejection) {
+        let change = Rejection {
+            rollback: rollback.clone(),
+            ..rejection.clone()
+        };
+        Rejections::of(state).try_again(change, reason, inputs);
+    }
+    true
 }
 
 /// The facts for one step of one workload's release.
@@ -145,21 +174,8 @@ impl<'a> Step<'a> {
             .collect()
     }
 
-    /// Ends a rollback for this reason, and returns whether its content is tried again. Several
-    /// workloads may ask for the same try, which counts once.
-    fn bring_back(
-        self,
-        state: &mut RolloutState,
-        rollback: &RolledBack,
-        reason: ReturnReason,
-        occasion: Occasion<'_>,
-    ) -> bool {
-        let before = &self.head.rollout_state;
-        if state.rejected(&rollback.hash) != before.rejected(&rollback.hash) {
-            return may_return(before, rollback, reason, occasion);
-        }
-        let comeback = Comeback::on(occasion, reason, self.context.inputs);
-        RejectedChanges::of(state).bring_back(rollback, comeback)
+    fn bring_back(self, state: &mut RolloutState, rollback: &RolledBack, facts: Facts) -> bool {
+        end_rejection(state, (self.head, self.context.inputs), rollback, facts)
     }
 
     /// A person has chosen the content of all pods.
@@ -238,7 +254,8 @@ pub fn may_get_new_judges(head: &Head, inputs: &RolloutInputs) -> bool {
     let Some(rollback) = &state.rolled_back else {
         return false;
     };
-    let has_pod_specs = (state.rejected(&rollback.hash)).is_some_and(|of| !of.judges.is_empty());
+    let has_pod_specs = inputs.workload.is_none()
+        && (state.rejection_of(rollback)).is_some_and(|of| !of.pod_specs.is_empty());
     let cause = state.rollback_cause(rollback);
     let mut contents = state
         .health
@@ -259,11 +276,13 @@ pub fn may_get_new_judges(head: &Head, inputs: &RolloutInputs) -> bool {
 #[must_use]
 pub fn waits_for_end_of_outage(head: &Head, rollout: &Rollout, inputs: &RolloutInputs) -> bool {
     let state = &head.rollout_state;
-    let record = (state.rolled_back.as_ref()).and_then(|rollback| state.rejected(&rollback.hash));
-    record.is_some_and(|record| {
-        let mut contents = (state.health.releases.values()).filter_map(|of| of.content.as_ref());
-        record.standing == ContentStanding::Withdrawn
-            && inputs.seconds_since(record.rollback.at) < rollout.progress_deadline().seconds()
-            && contents.any(|content| content.hash == record.rollback.hash)
-    })
+    let Some(rollback) = &state.rolled_back else {
+        return false;
+    };
+    let mut contents = (state.health.releases.values()).filter_map(|of| of.content.as_ref());
+    state
+        .rejection_of(rollback)
+        .is_some_and(Rejection::is_withdrawn)
+        && inputs.seconds_since(rollback.at) < rollout.progress_deadline().seconds()
+        && contents.any(|content| content.hash == rollback.hash)
 }

@@ -13,7 +13,7 @@ use super::{change::Change, template_in, works};
 use crate::{
     decide::{
         facts::{DecisionInput, RolloutInputs, Times, rollout_of},
-        rejected_changes::RejectedChanges,
+        rejections::Rejections,
     },
     observed::health::PodTemplate,
 };
@@ -34,7 +34,7 @@ pub(super) fn with_present_digests(head: &Head, inputs: &RolloutInputs) -> Optio
     let mut head = (!outdated.is_empty()).then(|| head.clone())?;
     for (earlier, pod) in outdated {
         let state = &mut head.rollout_state;
-        RejectedChanges::of(state).carry_over_judge(earlier, &pod.spec);
+        Rejections::of(state).rename_pod_spec(earlier, &pod.spec);
         let release = state.health.releases.get_mut(&pod.workload)?;
         for spec in std::iter::once(&mut release.current).chain(&mut release.predecessors) {
             if spec.has(&pod.hash) {

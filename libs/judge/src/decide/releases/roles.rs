@@ -1,8 +1,8 @@
 //! Says which part a release or a restart gives a pod with a sidecar.
 
 use quorate_crds::{
-    Deploy, FurtherPods, Release, ReleaseStage, RestartTrial, Rollout, StartUp, Turnover,
-    head::Head, pod_id,
+    Deploy, FurtherPods, Release, ReleaseStage, RestartTrial, RollbackCause, Rollout, StartUp,
+    Turnover, head::Head, pod_id,
 };
 
 use crate::{
@@ -130,9 +130,8 @@ fn has_rejected_start(pod: &Pod, head: &Head) -> bool {
     let Some(rejected) = hash.and_then(|hash| head.rollout_state.rejected(hash)) else {
         return false;
     };
-    let may_be_outage = rejected
-        .cause
-        .is_none_or(|cause| Traits::of(cause).is_weak_evidence);
+    let may_be_outage =
+        rejected.cause == RollbackCause::Unknown || Traits::of(rejected.cause).is_weak_evidence;
     let has_run_since = (pod.health.start.oldest_run)
         .is_some_and(|started_at| started_at < rejected.rollback.at.as_second());
     if has_worked {

@@ -5,21 +5,22 @@
 //! itself ends the rollback, and the checks of the successors judge the content before any
 //! application sees it.
 
-use quorate_crds::{ReplicaState, ReturnReason, RollbackCause, RolledBack, Strategy, head::Head};
+use quorate_crds::{ReplicaState, RollbackCause, RolledBack, Strategy, head::Head};
 
 use crate::{
-    decide::{
-        facts::{DecisionInput, RolloutInputs, Times, rollout_of},
-        rejected_changes::{Comeback, Occasion, may_return},
-    },
+    decide::facts::{DecisionInput, RolloutInputs, Times, rollout_of},
     observed::Pod,
 };
 
-/// The rollback that ends because the pods which caused it have successors, and its return.
+/// The most candidates after the published revision for which bare pods end a rollback. Pods that
+/// keep being replaced, as those of a `CronJob`, would otherwise vote forever.
+const MAX_CANDIDATES: i64 = 6;
+
+/// The last rollback, if the pods that caused it have successors.
 pub(super) fn outdated_rollback<'a>(
     context: &DecisionInput<'a>,
     head: &'a Head,
-) -> Option<(&'a RolledBack, Comeback<'a>)> {
+) -> Option<&'a RolledBack> {
     let (spec, inputs) = (context.spec, context.inputs);
     let rollback = head.rollout_state.rolled_back.as_ref()?;
     let is_desired =
@@ -30,21 +31,18 @@ pub(super) fn outdated_rollback<'a>(
     if !is_desired || !is_recent || !is_free {
         return None;
     }
-    let reason = ReturnReason::PodsReplaced;
-    let published = head.revision;
-    let of_bare_pods =
-        has_new_bare_pods(context, head, rollback).then_some(Occasion::NewBarePods { published });
-    let mut occasions = new_template(inputs).into_iter().chain(of_bare_pods);
-    let occasion =
-        occasions.find(|occasion| may_return(&head.rollout_state, rollback, reason, *occasion))?;
-    Some((rollback, Comeback::on(occasion, reason, inputs)))
+    let has_few_tries = (1..MAX_CANDIDATES).contains(&(rollback.revision - head.revision));
+    let has_successors = has_new_template(inputs, rollback)
+        || (has_few_tries && has_new_bare_pods(context, head, rollback));
+    let is_aborted = head.rollout_state.rollback_cause(rollback) == RollbackCause::Aborted;
+    (has_successors && !is_aborted).then_some(rollback)
 }
 
-/// The last new template of a workload whose pods have fixed content, and have refused the change.
-fn new_template(inputs: &RolloutInputs) -> Option<Occasion<'static>> {
-    let at = inputs.template_changed_at?;
-    let is_past = at.as_second() <= inputs.now.as_second() + Times::CLOCK_SKEW;
-    is_past.then_some(Occasion::NewTemplate(at))
+/// Whether a workload whose pods have fixed content has got a new template since they refused the
+/// change.
+fn has_new_template(inputs: &RolloutInputs, rollback: &RolledBack) -> bool {
+    let since_then = rollback.at.as_second()..=inputs.now.as_second() + Times::CLOCK_SKEW;
+    (inputs.template_changed_at).is_some_and(|at| since_then.contains(&at.as_second()))
 }
 
 /// Whether checks have refused the content, and all pods are newer than that and have no template.

@@ -14,13 +14,13 @@
 //! A pod that serves becomes a probe only if its own pod spec has failed, or a person has asked.
 
 use quorate_crds::{
-    ContentRef, ContentStanding, Release, ReleaseContent, ReleaseStage, ReplicaState, ReturnReason,
-    RollbackCause, RolloutState, pod_id,
+    ContentRef, Release, ReleaseContent, ReleaseStage, ReplicaState, RollbackCause, RolloutState,
+    pod_id,
 };
 
 use super::Step;
 use crate::{
-    decide::{facts::Times, pods::Exposure, rejected_changes::Occasion},
+    decide::{facts::Times, pods::Exposure, rejections::Facts},
     observed::{ObservedCandidate, ReplicaReport},
 };
 
@@ -48,10 +48,10 @@ impl Ground {
         let cause = state.rollback_cause(rollback);
         match state.rejected(&rollback.hash) {
             _ if cause == RollbackCause::Aborted => Self::Command,
-            Some(record) if record.standing == ContentStanding::Withdrawn => Self::Outage,
+            Some(record) if record.is_withdrawn() => Self::Outage,
             Some(record)
-                if !record.judges.is_empty()
-                    && !record.judges.contains(&release.current.digest) =>
+                if !record.pod_specs.is_empty()
+                    && !record.pod_specs.contains(&release.current.digest) =>
             {
                 Self::FailureOfOthers
             }
@@ -220,15 +220,14 @@ impl Step<'_> {
         let password = self.context.desired.iter().find(|new| new.is_rotation);
         let lacks_password = password.is_some_and(|desired| {
             let was_tried = desired.is_known_as(&rollback.hash, rollback.inputs.as_ref());
-            let occasion = Occasion::Password { content, was_tried };
-            self.bring_back(state, &rollback, ReturnReason::PasswordNeedsIt, occasion)
+            !was_tried || !content.is_retried
         });
-        let mut returns_for_recovery = || {
-            let occasion = Occasion::Release(Some(content));
-            have_recovered
-                && self.bring_back(state, &rollback, ReturnReason::NewPodsRecovered, occasion)
+        let facts = Facts {
+            has_changed: lacks_password,
+            is_outage_over: have_recovered && !content.is_retried,
+            ..Facts::NONE
         };
-        if lacks_password || returns_for_recovery() {
+        if self.bring_back(state, &rollback, facts) {
             content.after = state.highest.max(self.head.revision);
             content.is_retried = true;
             content.probes.clear();

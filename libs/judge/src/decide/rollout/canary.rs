@@ -198,7 +198,7 @@ pub(super) fn evaluate(
     let tally = tally((rollout, active), &Step::default(), inputs);
     let (total, accepted, rejected) = (tally.selected, tally.applied.len(), tally.rejected.len());
     let groups = Groups::of_candidate(active, inputs);
-    let full_bake = steps::bake_time(rollout, active, inputs);
+    let full_bake = steps::bake_time((rollout, head), active, inputs);
     let cure = Cure {
         revision: active.proposal.revision,
         step: index,

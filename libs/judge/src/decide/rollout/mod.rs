@@ -161,7 +161,7 @@ pub fn finishes_first(
     }
     let needs_person = active.paused || rollout.steps.iter().any(|step| step.pause.is_some());
     let is_on_time = || {
-        let bake = steps::bake_time(rollout, active, inputs);
+        let bake = steps::bake_time((rollout, head), active, inputs);
         inputs.seen_since(active.since) < bake + Times::REPORT_TIMEOUT
     };
     superseded_before(head, active.proposal.revision) >= MAX_SUPERSEDED

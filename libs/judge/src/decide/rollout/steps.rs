@@ -7,6 +7,7 @@ use quorate_crds::{ActiveRollout, IntOrPercent, Rollout, Step, Strategy, head::H
 use crate::decide::{
     facts::{Defaults, RolloutInputs},
     pods::{self, Finding},
+    rejections::least_bake_time,
 };
 
 /// The seconds that the first step leaves to each of the two that may follow.
@@ -33,7 +34,7 @@ pub fn rules_of_step(rollout: &Rollout, index: usize) -> Option<Cow<'_, Step>> {
 ///
 /// The steps of a config without `rollout` share a limit. The first takes what its probes need,
 /// because it risks the fewest pods, and the other two divide the rest.
-pub(super) fn bake_time(rollout: &Rollout, active: &ActiveRollout, inputs: &RolloutInputs) -> u64 {
+fn usual_bake_time(rollout: &Rollout, active: &ActiveRollout, inputs: &RolloutInputs) -> u64 {
     let index = active.mode.step().unwrap_or_default();
     let asked = rules_of_step(rollout, index).and_then(|rules| rules.bake_time);
     let mut canaries = pods::canaries(active, inputs);
@@ -49,6 +50,19 @@ pub(super) fn bake_time(rollout: &Rollout, active: &ActiveRollout, inputs: &Roll
     }
 }
 
+/// The same, but the first step of an offer lasts as long as the change took to fail.
+pub(super) fn bake_time(
+    (rollout, head): (&Rollout, &Head),
+    active: &ActiveRollout,
+    inputs: &RolloutInputs,
+) -> u64 {
+    let usual = usual_bake_time(rollout, active, inputs);
+    match active.mode.step() {
+        Some(0) => usual.max(least_bake_time(head, &active.proposal.hash)),
+        _ => usual,
+    }
+}
+
 /// What the health of the pods says of a candidate, if no failure were tolerated.
 #[must_use]
 pub fn findings_of_step<'a>(
@@ -56,6 +70,6 @@ pub fn findings_of_step<'a>(
     active: &ActiveRollout,
     inputs: &'a RolloutInputs,
 ) -> Finding<'a> {
-    let bake = bake_time(rollout, active, inputs);
+    let bake = bake_time((rollout, head), active, inputs);
     pods::of_candidate((rollout, head), active, (bake, 0), inputs)
 }

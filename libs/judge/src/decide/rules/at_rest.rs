@@ -1,9 +1,7 @@
 //! The rules for a published revision beside which no candidate is on trial. They depend on what
 //! the sources have: no valid content, the published one, a rejected one, or a change.
 
-use quorate_crds::{
-    ActiveRollout, ContentRef, Doubt, ReturnReason, RolledBack, RolloutState, Strategy, head::Head,
-};
+use quorate_crds::{ActiveRollout, ContentRef, RolledBack, RolloutState, Strategy, head::Head};
 
 use super::first;
 use crate::{
@@ -13,9 +11,12 @@ use crate::{
             RestoreReason, Rule, Verdict, rollout_of,
         },
         logs,
-        rejected_changes::{Comeback, RejectedChanges},
+        rejections::Rejections,
         rollout,
-        verdict::{Case, comparisons, gates_after_rollback, offers, rejected, returns},
+        verdict::{
+            Case, aftermath, comparisons, gates_after_rollback, offers,
+            returns::{self, Return},
+        },
     },
     observed::{ObservedCandidate, PublishedHead},
 };
@@ -40,11 +41,6 @@ fn choose_content(case: &Case<'_>, published: &PublishedHead) -> Decision {
     };
     if desired.is_known_as(&head.hash, head.inputs.as_ref()) {
         return keep_published(case, published, desired);
-    }
-    if !desired.keeps_rollback
-        && let Some(state) = rejected::recall(head, desired, case.inputs)
-    {
-        return Action::UpdateRollout(Box::new(state)).by(Rule::RejectionRecalled);
     }
     if let Some(rolled_back) = standing_rollback(case, desired) {
         return hold_rejected(case, desired, rolled_back);
@@ -89,7 +85,7 @@ fn keep_published(case: &Case<'_>, published: &PublishedHead, desired: &Desired)
     }
     let mut last = state.rolled_back.iter();
     if last.any(|last| !desired.is_known_as(&last.hash, last.inputs.as_ref())) {
-        RejectedChanges::of(&mut state).forget_reverted();
+        Rejections::of(&mut state).forget_reverted();
         return Action::UpdateRollout(Box::new(state)).by(Rule::ChangeReverted);
     }
     // Any write of the published Secret clears the record of an interrupted rollout's pods.
@@ -104,20 +100,20 @@ fn keep_published(case: &Case<'_>, published: &PublishedHead, desired: &Desired)
 
 /// Holds content that was rolled back, unless it turns out not to have caused the failure.
 fn hold_rejected(case: &Case<'_>, desired: &Desired, rolled_back: &RolledBack) -> Decision {
-    let rejection = Rejection {
+    let blocked = Blocked {
         case,
         desired,
         rolled_back,
-        due: returns::due(case, rolled_back),
+        due: returns::due(case, desired),
     };
     let rules = first(
-        &rejection,
+        &blocked,
         &[
-            (Rule::VerdictStands, Rejection::judge_published),
-            (Rule::UsualLinesLearned, Rejection::learn_lines),
-            (Rule::OlderRevisionTried, Rejection::try_older_revision),
-            (Rule::ChangeReturns, Rejection::bring_back),
-            (Rule::RejectionAmended, Rejection::amend),
+            (Rule::VerdictStands, Blocked::judge_published),
+            (Rule::UsualLinesLearned, Blocked::learn_lines),
+            (Rule::OlderRevisionTried, Blocked::try_older_revision),
+            (Rule::ChangeReturns, Blocked::bring_back),
+            (Rule::RejectionAmended, Blocked::amend),
         ],
     );
     let block = Action::Block(BlockReason::RolledBack(rolled_back.clone()));
@@ -125,15 +121,15 @@ fn hold_rejected(case: &Case<'_>, desired: &Desired, rolled_back: &RolledBack) -
 }
 
 /// A rollback whose content the sources still have.
-struct Rejection<'a> {
+struct Blocked<'a> {
     case: &'a Case<'a>,
     desired: &'a Desired,
     rolled_back: &'a RolledBack,
-    /// The reason for which the content is due to return.
-    due: Option<ReturnReason>,
+    /// The try that is due.
+    due: Option<Return>,
 }
 
-impl Rejection<'_> {
+impl Blocked<'_> {
     /// The published revision is still in its observation period after a candidate has failed, so
     /// the health of its pods is judged. If independent values were published since the rollback,
     /// they are judged like any other change.
@@ -155,12 +151,9 @@ impl Rejection<'_> {
     }
 
     fn try_older_revision(&self) -> Option<Action> {
-        if self.due != Some(ReturnReason::OldContentFails) {
-            return None;
-        }
         let state = &self.case.head.rollout_state;
         Some(Action::Restore {
-            revision: returns::older_alternative(self.case, self.rolled_back)?,
+            revision: returns::older_alternative(self.case, self.due.as_ref()?)?,
             reason: RestoreReason::Rejected(Verdict {
                 cause: state.rollback_cause(self.rolled_back),
                 reason: self.rolled_back.reason.clone(),
@@ -169,34 +162,27 @@ impl Rejection<'_> {
     }
 
     fn bring_back(&self) -> Option<Action> {
-        let comeback = Comeback::after_evidence(self.due?, self.case.inputs);
-        self.update(|changes| {
-            changes.bring_back(self.rolled_back, comeback);
-        })
+        let Return { change, reason } = self.due.as_ref()?;
+        self.update(|rejections| rejections.try_again(change.clone(), *reason, self.case.inputs))
     }
 
     fn amend(&self) -> Option<Action> {
-        if self.due.is_some() {
-            return None;
-        }
-        self.update(|changes| {
-            if returns::only_pod_fails_on_old_files(self.case, self.rolled_back) {
-                changes.doubt(
-                    self.rolled_back.revision,
-                    Doubt::FailedOnOldFiles,
-                    ReturnReason::OldFilesDidNotHelp,
-                );
+        let rejection = self.case.head.rollout_state.standing_rejection();
+        let sign = rejection.and_then(|of| aftermath::new_sign_of_outage(self.case, of));
+        self.update(|rejections| {
+            if let Some(sign) = sign {
+                rejections.note_outage(self.rolled_back.revision, sign);
             } else if self.desired.inputs.is_some() {
-                changes.carry_over_inputs(self.desired.inputs.as_ref());
+                rejections.note_inputs(self.desired.inputs.as_ref());
             }
         })
     }
 
     /// The write of a change of the records; `None` if they stay as they are.
-    fn update(&self, change: impl FnOnce(&mut RejectedChanges<'_>)) -> Option<Action> {
+    fn update(&self, change: impl FnOnce(&mut Rejections<'_>)) -> Option<Action> {
         let before = &self.case.head.rollout_state;
         let mut state = before.clone();
-        change(&mut RejectedChanges::of(&mut state));
+        change(&mut Rejections::of(&mut state));
         (state != *before).then(|| Action::UpdateRollout(Box::new(state)))
     }
 }
@@ -241,7 +227,7 @@ fn propose(context: &DecisionInput<'_>, head: &Head, desired: &Desired) -> Actio
                 proven: Vec::new(),
                 ..head.rollout_state.clone()
             };
-            RejectedChanges::of(&mut state).forget_for_trial(&candidate.hash);
+            Rejections::of(&mut state).begin_trial(desired);
             Action::UpdateRollout(Box::new(state))
         }
         _ => Action::DeleteCandidate(version.clone()),

@@ -7,7 +7,7 @@ use crate::{
     decide::{
         facts::{Action, Decision, DecisionInput, NoOpReason, Rule, Times, Verdict},
         pods::Finding,
-        rejected_changes::RejectedChanges,
+        rejections::Rejections,
         releases,
         rollout::{self, RolloutOutcome, records::Confirmation},
         verdict::{Case, rejected::Rollback},
@@ -200,7 +200,7 @@ impl<'a> Candidate<'a> {
     fn update(&self, next: ActiveRollout) -> Action {
         let mut state = self.case.head.rollout_state.clone();
         state.rollout = Some(next);
-        RejectedChanges::of(&mut state).forget_last();
+        Rejections::of(&mut state).forget_last();
         Action::UpdateRollout(Box::new(state))
     }
 
@@ -220,7 +220,8 @@ impl<'a> Candidate<'a> {
             inputs: case.inputs,
             cause: verdict.cause,
             alternative: None,
-            makes_offers: case.context.spec.has_independent_source(),
+            has_passed: false,
+            is_published: false,
         };
         let rolled_back = RolledBack {
             revision: self.active.proposal.revision,
@@ -229,7 +230,7 @@ impl<'a> Candidate<'a> {
             reason: verdict.reason,
             at: case.inputs.now,
         };
-        rollback.record(&mut state, rolled_back);
+        rollback.record(&mut state, &rolled_back);
         Action::UpdateRollout(Box::new(state))
     }
 }

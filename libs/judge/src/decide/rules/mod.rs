@@ -28,6 +28,7 @@ use Entry::{Group, One};
 /// The rules that bring the records up to date, which all later rules read.
 const RECORDS: &[Entry] = &[
     Group(records::preliminary),
+    One(Rule::RejectionFollows, records::follow_rejections),
     One(Rule::ReleasesChanged, |context| {
         releases::advance(context, context.head()?)
     }),

@@ -10,7 +10,7 @@ use quorate_resolve::workload::{Content, Live, Source, origin};
 use super::{Comparison, Hold, Holds};
 use crate::decide::{
     facts::{Times, proofs},
-    verdict::rejected::remembered,
+    rejections::recent,
 };
 
 /// Why a workload gets new pods.
@@ -95,7 +95,7 @@ impl NewVersion<'_> {
     /// accident, or has yet to pass the rules.
     #[must_use]
     pub fn gets_published(&self, spec: &DistributedConfigSpec, head: &Head) -> bool {
-        let earlier = remembered(head, self.times, self.now);
+        let earlier = recent(&head.rollout_state, self.times, self.now).map(|of| &of.rollback);
         let mut rejected = head.rollout_state.rolled_back.iter().chain(earlier);
         let hash = self.sources.bundle.hash();
         let is_doubtful = spec.validation.as_ref().is_some_and(Validation::has_rules)

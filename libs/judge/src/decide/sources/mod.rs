@@ -14,6 +14,7 @@ pub mod choose;
 pub mod deploy_tools;
 pub mod pace;
 pub mod rejected;
+pub mod selection;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -221,24 +221,6 @@ impl Pace<'_> {
             && pods::working_times(self.head, self.inputs).next().is_none()
     }
 
-    /// The Unix second since which all pods work with the published content.
-    #[must_use]
-    pub fn works_since(&self) -> Option<i64> {
-        let placed =
-            (self.inputs.pods.staying_fixed()).filter(|row| !Stage::of(&row.pod).lacks_node());
-        let times = placed.map(|row| {
-            Some(
-                row.pod
-                    .health
-                    .start
-                    .ready
-                    .filter(|_| row.has(self.head))?
-                    .at,
-            )
-        });
-        times.collect::<Option<Vec<_>>>()?.into_iter().max()
-    }
-
     /// Whether a release that goes well must pass its bake time before the next change. That change
     /// could otherwise not be taken back, since no content is known to work with a new pod spec. A
     /// workload that can be halted keeps its old pods instead.

@@ -173,8 +173,13 @@ impl Trial {
                 for report in self.inputs.replicas.values_mut() {
                     report.running_revision = Some(1);
                 }
-                let rejected = &self.head.rollout_state.health.rejected[0];
-                format!("{:?} {:?}", rejected.cause.unwrap(), rejected.standing)
+                let rejected = &self.head.rollout_state.health.rejections[0];
+                let standing = match rejected.trial() {
+                    Some(_) => "Retried",
+                    None if rejected.is_withdrawn() => "Withdrawn",
+                    None => "Final",
+                };
+                format!("{:?} {standing}", rejected.cause)
             }
             other => panic!("{other:?}"),
         }
@@ -314,8 +319,9 @@ fn the_only_pod_is_offered_a_password_again_if_the_old_one_has_never_passed_sinc
     for (old_passes, outcome) in [(true, "stays away"), (false, "Gate Retried")] {
         let mut trial = Trial::new(1);
         assert_eq!(trial.ask(1000, Some(Err(wrong())), None), "Gate Final");
-        let rejected = &mut trial.head.rollout_state.health.rejected[0];
-        (rejected.offered_since, rejected.retry_at) = (Some(time(1000)), Some(time(1010)));
+        let rejected = &mut trial.head.rollout_state.health.rejections[0];
+        (rejected.kind, rejected.retry_at) =
+            (quorate_crds::RejectedKind::Independent, Some(time(1010)));
         assert_eq!(trial.ask(1002, None, Some(old_passes)), "stays away");
         assert_eq!(trial.ask(1015, None, Some(old_passes)), outcome);
     }

@@ -9,9 +9,7 @@ mod starts;
 mod turnover;
 mod web;
 
-use quorate_crds::{
-    Placement, Refuser, RejectedParts, Release, ReleaseStage, ReplicaState, RolloutMode, pod_id,
-};
+use quorate_crds::{Placement, Refuser, Release, ReleaseStage, ReplicaState, RolloutMode, pod_id};
 use serde_json::{Value, from_value, json};
 
 use self::web::Web;
@@ -192,15 +190,9 @@ fn content_that_has_returned_for_its_release_still_outlasts_an_outage() {
         .start("b1", 3)
         .serve("b1")
         .after(1);
-    let reason = web
-        .head
-        .rollout_state
-        .health
-        .returned
-        .map(|last| last.reason);
     assert_eq!(
-        reason,
-        Some(quorate_crds::ReturnReason::OnlyOldPodsRejected)
+        reason_of_try(&web.head),
+        Some(quorate_crds::ReturnReason::Changed)
     );
 
     web.after(5)
@@ -209,9 +201,9 @@ fn content_that_has_returned_for_its_release_still_outlasts_an_outage() {
         .hang("b1")
         .crash("b1")
         .after(20);
-    let record = &web.head.rollout_state.health.rejected[0];
+    let record = &web.head.rollout_state.health.rejections[0];
     assert!(web.is_rolled_back());
-    assert_eq!(record.standing, quorate_crds::ContentStanding::Withdrawn);
+    assert!(record.is_withdrawn());
 }
 
 #[test]
@@ -301,18 +293,19 @@ fn an_edit_that_the_old_pods_rejected_does_not_wait_for_a_rotation() {
         let mut web = Web::new(&one_step());
         web.write("new").after(3).refuse(2);
         let state = &mut web.head.rollout_state;
-        state.health.rejected_parts = vec![RejectedParts {
-            parts: ["edit".to_owned()].into(),
-            beside: BTreeSet::new(),
-            rollback: state.rolled_back.clone().unwrap(),
-        }];
+        state.health.rejections[0].parts = ["edit".to_owned()].into();
+        let split = std::sync::Arc::new(facts::Split {
+            written: ["edit".to_owned()].into(),
+            ..Default::default()
+        });
         web.desired = Desired {
             is_rotation: true,
+            split,
             ..desired(bundle("old, rotated"))
         };
         web.delete("a1").delete("a2").create(pod);
         assert_eq!(
-            web.head.rollout_state.health.rejected_parts.is_empty(),
+            !web.head.rollout_state.health.rejections[0].stands(),
             returns
         );
         assert_eq!(web.write("new, rotated").starts_on("new, rotated"), returns);
@@ -607,8 +600,7 @@ fn a_crash_in_the_second_of_the_rollback_is_no_failure_of_the_old_files() {
             let pod = web.apply(name, 3).pod(name);
             (pod.ready, pod.health) = (false, health.clone());
         }
-        let returned = &web.after(1).head.rollout_state.health.returned;
-        returned.as_ref().map(|returned| returned.reason)
+        reason_of_try(&web.after(1).head)
     };
     assert_eq!(reason(0), None);
     assert_eq!(reason(1), Some(quorate_crds::ReturnReason::OldContentFails));

@@ -1,16 +1,24 @@
 //! What the pods get of two ConfigMaps and a Secret, after some of their changes have failed.
 
-use quorate_crds::{ContentStanding, RejectedContent};
+use quorate_crds::{
+    Proof,
+    RejectedKind::{self, Secrets, Settings},
+    StartUp,
+};
 use quorate_resolve::workload::{Content, Source, Use, copies, origin};
 
-use super::*;
+use super::{
+    verdicts::shop::{Doing, Shop},
+    *,
+};
 use crate::{
     decide::sources::{
         Comparison, Hold,
         deploy_tools::{DeployTool, Moment, Step, StepStage},
-        rejected as memory,
+        pace::Pace,
+        rejected::{Review, unblamed},
     },
-    observed::{SourceWrite, Writer},
+    observed::{SourceWrite, Succession, Writer},
 };
 
 const SOURCES: [&str; 3] = ["configmap/app", "configmap/log", "secret/login"];
@@ -37,12 +45,12 @@ fn content(words: &str) -> Content {
     }
 }
 
+/// A Deployment of one pod, with the part of the operator that gathers its sources.
 struct Team {
-    head: Head,
+    shop: Shop,
     uses: BTreeMap<Source, Use>,
-    /// The content that has worked last, and that of the last rollback.
-    good: Bundle,
-    failed: Bundle,
+    /// The content of each revision.
+    revisions: BTreeMap<i64, Head>,
     /// What the sources have.
     words: &'static str,
 }
@@ -54,131 +62,176 @@ impl Team {
             only_keys,
             ..Use::default()
         };
+        let mut shop = Shop::new(Succession::Surge, 1);
+        shop.head = Head::next(None, 1, content(words).bundle, Timestamp::UNIX_EPOCH);
+        shop.log = log(&[1]);
+        shop.log.get_mut(&1).unwrap().hash = shop.head.hash.clone();
+        let uses = SOURCES.map(|name| (origin(name).unwrap().0, usage.clone()));
+        let revisions = [(1, shop.head.clone())].into();
         Self {
-            head: Head::next(None, 1, content(words).bundle, Timestamp::UNIX_EPOCH),
-            uses: SOURCES
-                .map(|name| (origin(name).unwrap().0, usage.clone()))
-                .into(),
-            good: Bundle::default(),
-            failed: Bundle::default(),
+            shop,
+            uses: uses.into(),
+            revisions,
             words,
         }
+        .pass()
     }
 
-    /// Changes the sources, and publishes what follows from them.
-    fn write(mut self, words: &'static str) -> Self {
-        let (present, published) = (content(words), self.head.bundle.clone());
-        let comparison = Comparison::new(&present, &published, &self.uses);
-        let remember = |head: &Head| {
-            let failed = memory::unrecorded(head, &comparison).map(|_| &self.failed);
-            memory::remember(head, &comparison, failed)
+    /// The published content works, and its observation period goes by.
+    fn pass(mut self) -> Self {
+        let shop = &mut self.shop;
+        let proof = Proof {
+            hash: shop.head.hash.clone(),
+            code: shop.workload.template.code.clone(),
+            start: StartUp::default(),
+            at: Timestamp::from_second(shop.now).unwrap(),
         };
-        let upkeep = |head: &Head| {
-            memory::upkeep(
-                head,
-                remember(head),
-                &present.bundle.hash(),
-                Timestamp::UNIX_EPOCH,
-            )
-        };
-        if let Some(state) = upkeep(&self.head) {
-            self.head.rollout_state = state;
-        }
-        assert_eq!(upkeep(&self.head), None, "one write is enough");
-        let records = remember(&self.head);
-        let held: BTreeSet<_> = memory::withheld(&records, &comparison)
-            .map(|(source, _)| source)
-            .collect();
-        let desired = Desired {
-            keeps_rollback: !held.is_empty(),
-            ..Desired::new(comparison.without(|source| held.contains(source)), None)
-        };
-        if desired.hash != self.head.hash {
-            self.good = published.clone();
-            self.head = Head::next(
-                Some(&self.head),
-                0,
-                desired.bundle.clone(),
-                Timestamp::UNIX_EPOCH,
-            );
-            RejectedChanges::of(&mut self.head.rollout_state).forget_for_publication(&desired);
-        }
-        Self { words, ..self }
+        let state = &mut shop.head.rollout_state;
+        state.proven.retain(|other| other.hash != proof.hash);
+        state.proven.insert(0, proof);
+        state.baking_since = None;
+        shop.contents.insert("good", shop.head.bundle.clone());
+        shop.now += 700;
+        self
     }
 
-    /// Takes the published content back.
-    fn fail(self) -> Self {
-        self.fail_with(|_| {})
-    }
-
-    fn fail_with(mut self, amend: fn(&mut Head)) -> Self {
-        let rollback = RolledBack {
-            revision: self.head.revision,
-            hash: self.head.hash.clone(),
-            inputs: None,
-            reason: "it crashed".into(),
-            at: Timestamp::UNIX_EPOCH,
-        };
-        let rejected = serde_json::json!({"rollback": rollback, "standing": "Blamed"});
-        let rejected: RejectedContent = serde_json::from_value(rejected).unwrap();
-        self.failed = self.head.bundle.clone();
-        self.head = Head::next(
-            Some(&self.head),
-            0,
-            self.good.clone(),
-            Timestamp::UNIX_EPOCH,
+    /// The next action; `None` if the list of rejections had to be brought up to date first.
+    fn action(&mut self) -> Option<Action> {
+        let shop = &mut self.shop;
+        shop.contents.insert("published", shop.head.bundle.clone());
+        let (present, published) = (content(self.words), shop.head.bundle.clone());
+        let (comparison, inputs) = (
+            Comparison::new(&present, &published, &self.uses),
+            shop.inputs(),
         );
-        let state = &mut self.head.rollout_state;
-        state
-            .health
-            .rejected
-            .retain(|other| other.rollback.hash != rollback.hash);
-        state.health.rejected.insert(0, rejected);
-        state.rolled_back = Some(rollback);
-        amend(&mut self.head);
-        let words = self.words;
-        self.write(words)
+        let failed = unblamed(&shop.head).map(|last| &self.revisions[&last.revision].bundle);
+        let review = Review::of(&shop.head, &comparison, failed, (inputs.times, inputs.now));
+        if review.state != shop.head.rollout_state {
+            shop.head.rollout_state = review.state;
+            return None;
+        }
+        let withheld = review
+            .withheld(&comparison, inputs.control.retry)
+            .into_iter();
+        let holds = withheld.map(|(source, _)| (source.clone(), Hold::Rejected));
+        let pace = Pace {
+            spec: &shop.spec,
+            head: &shop.head,
+            workload: &shop.workload,
+            inputs: &inputs,
+        };
+        let selection = pace.select(&comparison, &holds.collect());
+        let desired = desired(selection.desired.clone());
+        Some(shop.action_for(
+            &Ok(pace.describe(&comparison, &selection, desired)),
+            &inputs,
+        ))
     }
 
-    fn returns(mut self, standing: ContentStanding) -> Self {
-        let rollback = self.head.rollout_state.rolled_back.clone().unwrap();
-        let reason = match standing {
-            ContentStanding::Excused => ReturnReason::OldContentFails,
-            _ => ReturnReason::OutageOver,
-        };
-        let comeback = Comeback {
-            occasion: rejected_changes::Occasion::Evidence(Times::default()),
-            reason,
-            code: None,
-            at: Timestamp::UNIX_EPOCH,
-        };
-        assert!(RejectedChanges::of(&mut self.head.rollout_state).bring_back(&rollback, comeback));
-        let words = self.words;
-        self.write(words)
+    /// Acts until nothing is left to do. After a publication, only a good pod is left.
+    fn run(mut self, pods: &[(&'static str, Doing)]) -> Self {
+        self.shop = self.shop.after(30).with(pods);
+        for _ in 0..12 {
+            let Some(action) = self.action() else {
+                continue;
+            };
+            let source = match action {
+                Action::Restore { revision, .. } => Some(self.revisions[&revision].clone()),
+                _ => None,
+            };
+            if !self.shop.apply(&action, source) {
+                return self;
+            }
+            let head = self.shop.head.clone();
+            if self.revisions.insert(head.revision, head).is_none() {
+                self.shop.pods = vec![GOOD];
+            }
+        }
+        panic!("the decisions do not settle");
     }
 
-    /// The published words, and whether the sources count as rolled back.
+    /// Lets what is published pass, changes the sources, and publishes what follows from them.
+    fn write(self, words: &'static str) -> Self {
+        Self {
+            words,
+            ..self.pass()
+        }
+        .run(&[GOOD])
+    }
+
+    /// The first pod crashes on the published content.
+    #[track_caller]
+    fn fail(mut self) -> Self {
+        let revision = self.shop.head.revision;
+        self.shop.now += 70;
+        let team = self.run(&[GOOD, ("published", Doing::Crashed(1))]);
+        assert!(
+            team.shop.head.revision > revision,
+            "nothing was rolled back"
+        );
+        team
+    }
+
+    fn undo(self) -> Self {
+        let (mut team, revision) = (self.pass(), 2);
+        team.shop.head.rollout_state.baking_since = Timestamp::from_second(team.shop.now).ok();
+        team.shop.head.rollout_state.proven.remove(0);
+        team.shop
+            .contents
+            .insert("good", team.revisions[&1].bundle.clone());
+        team.shop.control.abort = Some(revision);
+        let mut team = team.run(&[GOOD, ("published", Doing::Serving(5))]);
+        let contents = [revision, 1].map(|revision| &team.revisions[&revision].bundle);
+        Rejections::of(&mut team.shop.head.rollout_state).note_undone(revision, Some(contents));
+        team.run(&[GOOD])
+    }
+
+    fn force(mut self) -> Self {
+        self.shop.control.force_promote = Some(self.shop.head.revision);
+        self.run(&[GOOD, ("published", Doing::FailedStarts(2))])
+    }
+
+    fn retry(mut self) -> Self {
+        let last = self.shop.head.rollout_state.rolled_back.as_ref();
+        self.shop.control.retry = Some(last.unwrap().revision);
+        self.run(&[GOOD])
+    }
+
+    fn old_content_fails(self) -> Self {
+        self.run(&[("published", Doing::FailedStarts(2))])
+    }
+
+    fn pause_ends(self, kind: RejectedKind) -> Self {
+        let mut team = self.pass();
+        let mut all = team.shop.head.rollout_state.health.rejections.iter_mut();
+        let rejection = all.find(|of| of.kind == kind).unwrap();
+        rejection.retry_at = Timestamp::from_second(team.shop.now).ok();
+        team.run(&[GOOD])
+    }
+
+    /// The published words, and whether a rollback is reported.
     fn state(&self) -> (String, bool) {
-        let all = copies(&self.head.bundle).into_values();
+        let all = copies(&self.shop.head.bundle).into_values();
         let words: Vec<_> = all
             .map(|keys| String::from_utf8(keys.0["used"].clone()).unwrap())
             .collect();
-        let rollback = self.head.rollout_state.rolled_back.as_ref();
-        let is_reported =
-            rollback.is_some_and(|rollback| rollback.hash == content(self.words).bundle.hash());
-        (words.join(" "), is_reported)
+        (
+            words.join(" "),
+            self.shop.head.rollout_state.rolled_back.is_some(),
+        )
     }
 }
 
+const GOOD: (&str, Doing) = ("good", Doing::Serving(500));
+
 #[test]
 fn a_rejected_source_neither_blocks_another_nor_returns_with_it() {
-    use ContentStanding::{Excused, Retried};
     let typo = || Team::new().write("typo info first").fail();
     let together = || Team::new().write("typo info second").fail();
     let halves = || typo().write("typo info second").fail();
     let apart = || halves().fail();
     #[rustfmt::skip]
-    let cases = [
+    let cases = vec![
         ("a typo", typo(), "good info first", true),
         ("a later rotation", typo().write("typo info second"), "good info second", true),
         ("and a third change", typo().write("typo info second").write("typo debug second"), "good debug second", true),
@@ -186,16 +239,18 @@ fn a_rejected_source_neither_blocks_another_nor_returns_with_it() {
         ("the correction", typo().write("typo info second").write("fixed info second"), "fixed info second", false),
         ("two that failed apart", halves(), "typo info second", false),
         ("and then together", apart(), "good info first", true),
-        ("which they do only once", apart().returns(Retried).fail(), "good info first", true),
+        ("which they do only once", apart().pause_ends(Secrets).fail(), "good info first", true),
         ("a change beside two that failed apart", apart().write("typo debug second"), "good debug first", true),
         ("the correction of the later one", apart().write("typo info third"), "good info third", true),
-        ("a second try of the later one", apart().returns(Retried), "good info second", true),
-        ("a second try of the only one", typo().write("typo info second").returns(Retried), "typo info second", false),
+        ("a second try of the later one", apart().pause_ends(Secrets), "good info second", true),
+        ("a second try of the only one", typo().write("typo info second").pause_ends(Settings), "typo info second", false),
+        ("a forced fix that fails", typo().write("typo debug first").force(), "good debug first", true),
+        ("a retry of both", apart().retry(), "typo info second", false),
         ("two that failed together", together().write("typo debug second"), "good debug first", true),
         ("the correction of one of them", together().write("fixed info second"), "fixed info second", false),
         ("a rotation that fails beside the same typo", together().write("typo info third").fail(), "good info third", true),
-        ("the old content fails", together().returns(Excused), "good info second", true),
-        ("and so do the Secrets alone", together().returns(Excused).fail().returns(Excused), "typo info second", false),
+        ("the old content fails", together().old_content_fails(), "good info second", true),
+        ("and so do the Secrets alone", together().old_content_fails().fail().old_content_fails(), "typo info second", false),
     ];
     for (case, team, words, is_reported) in cases {
         assert_eq!(team.state(), (words.to_owned(), is_reported), "{case}");
@@ -203,36 +258,52 @@ fn a_rejected_source_neither_blocks_another_nor_returns_with_it() {
 }
 
 #[test]
-fn settings_that_have_failed_beside_a_revoked_password_are_not_blamed() {
-    use ContentStanding::{Blamed, Excused, Withdrawn};
-    let standing = |team: Team| {
-        let team = team.returns(Excused);
-        assert_eq!(team.state(), ("good info second".to_owned(), true));
-        let state = &team.head.rollout_state;
-        let hash = &state.rolled_back.as_ref().unwrap().hash;
-        state.rejected(hash).unwrap().standing
+fn no_pause_brings_an_edit_back_after_a_forced_fix() {
+    let after_the_pause = |is_forced: bool| {
+        let mut team = Team::new()
+            .write("typo info first")
+            .fail()
+            .write("typo debug first");
+        let head = &mut team.shop.head;
+        head.rollout_state.health.rejections[0].retry_at = Some(head.decided_at);
+        team.shop.control.force_promote = is_forced.then_some(head.revision);
+        team.pass().run(&[GOOD]).state().0
     };
-    let first = |words| Team::new().write(words).fail();
-    let later = first("good info second")
-        .write("new info second")
-        .fail()
-        .fail();
-    let earlier = first("new info first")
-        .write("new info second")
-        .fail()
-        .fail();
-    let together = first("new info second");
     assert_eq!(
-        [later, earlier, together].map(standing),
-        [Withdrawn, Blamed, Blamed]
+        [true, false].map(after_the_pause),
+        ["good debug first", "typo debug first"]
     );
+}
+
+#[test]
+fn an_undone_value_stays_away_whatever_else_its_configmap_gets() {
+    let undone = || {
+        let mut team = Team::new();
+        team.uses
+            .values_mut()
+            .for_each(|usage| usage.only_keys = None);
+        team.write("slow info first").undo()
+    };
+    let held = || undone().write("slow+new info first");
+    #[rustfmt::skip]
+    let cases = vec![
+        ("another key", held(), "good info first", true),
+        ("a Secret", held().write("slow+new info second"), "good info second", true),
+        ("another ConfigMap", held().write("slow+new debug first"), "good debug first", true),
+        ("the old content fails", held().old_content_fails(), "good info first", true),
+        ("the correction", held().write("fast+new info first"), "fast info first", false),
+        ("a retry", held().retry(), "slow info first", false),
+    ];
+    for (case, team, words, is_reported) in cases {
+        assert_eq!(team.state(), (words.to_owned(), is_reported), "{case}");
+    }
 }
 
 #[test]
 fn each_occasion_honours_its_holds() {
     use crate::decide::sources::choose::Occasion::{NewPodSpec, Release, Restart};
     let (team, present) = (Team::new(), content("typo info second"));
-    let comparison = Comparison::new(&present, &team.head.bundle, &team.uses);
+    let comparison = Comparison::new(&present, &team.shop.head.bundle, &team.uses);
     let other = serde_json::from_str(r#"{"kind": "Deployment", "name": "api"}"#).unwrap();
     for (hold, expected) in [
         (Hold::Rejected, ["typo", "good", "good"]),
@@ -255,8 +326,14 @@ fn each_occasion_honours_its_holds() {
 
 #[test]
 fn an_unused_key_is_no_change() {
-    assert_eq!(Team::new().write("good+new info first").head.revision, 1);
-    assert_eq!(Team::new().write("new+new info first").head.revision, 2);
+    assert_eq!(
+        Team::new().write("good+new info first").shop.head.revision,
+        1
+    );
+    assert_eq!(
+        Team::new().write("new+new info first").shop.head.revision,
+        2
+    );
 }
 
 #[test]
@@ -326,7 +403,17 @@ fn a_source_waits_for_the_release_that_wrote_it() {
 
 #[test]
 fn a_password_that_was_no_part_of_a_failed_change_goes_on() {
-    let after = |words, amend| Team::new().write(words).fail_with(amend).state().0;
+    let after = |words, amend: fn(&mut Head)| {
+        let mut team = Team::new().write(words);
+        team.shop.pods = vec![GOOD, ("published", Doing::Crashed(1))];
+        let restore = std::iter::repeat_with(|| team.action())
+            .flatten()
+            .next()
+            .unwrap();
+        assert!(team.shop.apply(&restore, team.revisions.get(&1).cloned()));
+        amend(&mut team.shop.head);
+        team.run(&[GOOD]).state().0
+    };
     let during_a_halt: fn(&mut Head) = |head| {
         let rotation =
             serde_json::json!({"secrets": ["secret/login"], "at": head.decided_at, "hash": ""});
@@ -335,7 +422,7 @@ fn a_password_that_was_no_part_of_a_failed_change_goes_on() {
     let before_a_late_failure: fn(&mut Head) = |head| {
         (
             head.restored,
-            head.rollout_state.health.rejected[0].alternative,
+            head.rollout_state.health.rejections[0].alternative,
         ) = (Some(1), Some(2));
     };
     for amend in [during_a_halt, before_a_late_failure] {

@@ -1,7 +1,7 @@
 //! A canary step while the API server or the operator is away. Each case has a neighbour that
 //! differs in one fact, and ends otherwise.
 
-use quorate_crds::{ContentStanding, Doubt, StartUp};
+use quorate_crds::StartUp;
 use serde_json::{from_value, json};
 
 use super::{
@@ -179,22 +179,22 @@ fn only_a_crash_in_an_outage_gets_one_more_try() {
         let Action::UpdateRollout(state) = trial.at(1055).decide().action else {
             panic!("the change stays");
         };
-        let rejected = &state.health.rejected[0];
-        (rejected.standing, rejected.doubt)
+        let rejected = &state.health.rejections[0];
+        (rejected.is_withdrawn(), rejected.outage)
     };
     let crashed = |second, cause| step().ended_at(second, 1).blind(cause, 1010, 1050);
-    let (withdrawn, blamed) = (ContentStanding::Withdrawn, ContentStanding::Blamed);
-    let doubt = Some(Doubt::ApiServerDown);
-    assert_eq!(standing(crashed(1025, Outage)), (withdrawn, doubt));
-    assert_eq!(standing(crashed(1025, Absence)), (blamed, None));
-    assert_eq!(standing(crashed(1005, Outage)), (blamed, None));
+    let sign = Some(quorate_crds::Outage::ApiServer);
+    assert_eq!(standing(crashed(1025, Outage)), (true, sign));
+    assert_eq!(standing(crashed(1025, Absence)), (false, None));
+    assert_eq!(standing(crashed(1005, Outage)), (false, None));
 
     let mut second_try = crashed(1025, Outage);
     let earlier = json!({"revision": 1, "hash": bundle("b").hash(), "reason": "", "at": time(0)});
-    let record = json!({"rollback": earlier, "standing": "Retried", "retries": 1});
-    let rejected = &mut second_try.head.rollout_state.health.rejected;
-    rejected.push(from_value(record).unwrap());
-    assert_eq!(standing(second_try).0, ContentStanding::Final);
+    let last_try = json!({"reason": "OutageOver", "at": time(0), "after": 1});
+    let record = json!({"rollback": earlier, "cause": "Crashed", "tries": 1, "lastTry": last_try});
+    let rejections = &mut second_try.head.rollout_state.health.rejections;
+    rejections.push(from_value(record).unwrap());
+    assert!(!standing(second_try).0);
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod evidence;
 mod logs;
 mod missing_copies;
 mod pace;
+mod passed;
 mod plain_pods;
 mod plans;
 mod releases;
@@ -14,7 +15,7 @@ pub mod shop;
 mod sides;
 
 use quorate_crds::{
-    ContentStanding::{self, Excused, Retried},
+    ReturnReason::{OldContentFails, OutageOver, PauseOver},
     RollbackCause::{Aborted, Crashed, NeverWorked, SharedOutage, Unready},
 };
 
@@ -180,10 +181,10 @@ fn rolled_back(shop: Shop, doing: Doing) -> Shop {
     shop
 }
 
-fn returns_as(shop: Shop) -> Option<ContentStanding> {
+fn returns_as(shop: Shop) -> Option<ReturnReason> {
     let shop = shop.step();
-    let rejected = shop.head.rollout_state.rejected(&shop.head.hash);
-    rejected.map(|rejected| rejected.standing)
+    let rejected = shop.head.rollout_state.rejected(&shop.head.hash)?;
+    Some(rejected.trial()?.reason)
 }
 
 #[test]
@@ -191,6 +192,7 @@ fn content_returns_when_it_may_be_innocent() {
     let failed = |succession, pods| rolled_back(Shop::new(succession, pods), FailedStarts(2));
     let crashed = |succession, pods| rolled_back(Shop::new(succession, pods), Doing::Crashed(1));
     let unready = || rolled_back(Shop::new(Surge, 1), Down(20));
+    let recovered = || unready().after(10).with(&[("new", Recovered(2))]).step();
     let aborted = rolled_back(Shop::new(Surge, 1).aborted(), Serving(5));
     let late = |pods: [Doing; 3]| {
         let shop = Shop::new(Surge, 3).observed_for(100);
@@ -203,26 +205,28 @@ fn content_returns_when_it_may_be_innocent() {
     #[rustfmt::skip]
     let cases = vec![
         ("too soon", failed(Surge, 1).after(119).with(&[OLD]), None),
-        ("no pod has worked", failed(Surge, 1).after(120).with(&[OLD]), Some(Retried)),
-        ("beside a worker at rest", failed(Surge, 1).after(120).with(&[old(Resting)]), Some(Retried)),
-        ("that was at rest before", Shop::new(Surge, 1).with(&[old(Resting), ("new", FailedStarts(2))]).step().after(120).with(&[OLD]), Some(Retried)),
-        ("members can spare one", failed(Ordered, 2).after(120).with(&[OLD, OLD]), Some(Retried)),
+        ("no pod has worked", failed(Surge, 1).after(120).with(&[OLD]), Some(PauseOver)),
+        ("beside a worker at rest", failed(Surge, 1).after(120).with(&[old(Resting)]), Some(PauseOver)),
+        ("that was at rest before", Shop::new(Surge, 1).with(&[old(Resting), ("new", FailedStarts(2))]).step().after(120).with(&[OLD]), Some(PauseOver)),
+        ("members can spare one", failed(Ordered, 2).after(120).with(&[OLD, OLD]), Some(PauseOver)),
         ("not while one starts", failed(Ordered, 2).after(120).with(&[OLD, old(Starting(5))]), None),
         ("nothing would serve", failed(Ordered, 1).after(120).with(&[OLD]), None),
         ("it has served", crashed(Surge, 1).after(120).with(&[OLD]), None),
-        ("a later pod could not start", late([NEW.1, NEW.1, FailedStarts(2)]), Some(Retried)),
-        ("all could not start again", late([Doing::FailedRestarts; 3]), Some(Retried)),
+        ("a later pod could not start", late([NEW.1, NEW.1, FailedStarts(2)]), Some(PauseOver)),
+        ("all could not start again", late([Doing::FailedRestarts; 3]), Some(PauseOver)),
         ("they crashed at work", late([Doing::Crashed(2); 3]), None),
 
-        ("its pod has recovered", unready().after(10).with(&[("new", Recovered(2))]), Some(Retried)),
+        ("its pod has recovered", recovered().after(30).with(&[old(Serving(25))]), Some(OutageOver)),
+        ("and is still there", recovered().after(30).with(&[("new", Recovered(32))]), None),
+        ("a successor alone shows nothing", unready().after(40).with(&[old(Serving(25))]), None),
         ("it has not", unready().after(10).with(&[OLD, ("new", Down(30))]), None),
 
-        ("the old content fails", crashed(Ordered, 1).after(10).with(&[cannot_start]), Some(Excused)),
-        ("a week later", crashed(Surge, 2).after(week).with(&[OLD, cannot_start]), Some(Excused)),
+        ("the old content fails", crashed(Ordered, 1).after(10).with(&[cannot_start]), Some(OldContentFails)),
+        ("a week later", crashed(Surge, 2).after(week).with(&[OLD, cannot_start]), Some(OldContentFails)),
         ("by a stray crash", crashed(Surge, 2).after(week).with(&[OLD, old(Doing::Crashed(2))]), None),
         ("a try would end all", crashed(Recreate, 1).after(week).with(&[OLD, cannot_start]), None),
         ("a person has aborted", aborted.after(10).with(&[cannot_start]), None),
-        ("its pods stay down", crashed(Surge, 2).after(week).with(&[old(Down(30)); 2]), Some(Excused)),
+        ("its pods stay down", crashed(Surge, 2).after(week).with(&[old(Down(30)); 2]), Some(OldContentFails)),
         ("briefly", crashed(Surge, 2).after(week).with(&[old(Down(20)); 2]), None),
         ("they may lack a quorum", crashed(Ordered, 2).after(week).with(&[old(Down(900)); 2]), None),
         ("it recovers slowly", crashed(Ordered, 1).after(100).with(&[old(Starting(90))]), None),
@@ -236,14 +240,13 @@ fn content_returns_when_it_may_be_innocent() {
 fn content_returns_when_its_gate_has_failed_on_the_old_content_too() {
     let returns = |old_pod_passes: bool, ready_for: i64| {
         let mut shop = rolled_back(Shop::new(Recreate, 1), Doing::Crashed(1));
-        let rejected = &mut shop.head.rollout_state.health.rejected[0];
-        rejected.cause = Some(quorate_crds::RollbackCause::Gate);
-        rejected.standing = ContentStanding::Final;
+        let rejected = &mut shop.head.rollout_state.health.rejections[0];
+        rejected.cause = quorate_crds::RollbackCause::Gate;
         let shop = shop.after(40).asked(None, Some(old_pod_passes));
         let shop = shop.after(60).with(&[("old", Serving(60 + ready_for))]);
         returns_as(shop.asked(None, Some(true)))
     };
-    assert_eq!(returns(false, 30), Some(Retried));
+    assert_eq!(returns(false, 30), Some(OutageOver));
     assert_eq!(returns(true, 30), None, "the rollback has cured it");
     assert_eq!(returns(false, 5), None, "the pod was warming up");
     assert_eq!(returns(false, -5), None, "a restart has cured it");
@@ -251,29 +254,33 @@ fn content_returns_when_its_gate_has_failed_on_the_old_content_too() {
 
 #[test]
 fn still_older_content_is_tried_only_soon_and_after_a_rejected_secret() {
-    let next = |seconds, source: &str| {
+    let next = |seconds, kind| {
         let mut shop = rolled_back(Shop::new(Surge, 1), Doing::Crashed(1)).after(seconds);
-        let health = &mut shop.head.rollout_state.health;
-        health.rejected[0].alternative = Some(1);
-        health.rejected_sources = vec![quorate_crds::RejectedSource {
-            tried_with: None,
-            is_on_joint_trial: false,
-            source: source.into(),
-            digest: String::new(),
-            revision: 2,
-            since: Timestamp::UNIX_EPOCH,
-            is_released: false,
-            tried_without: Vec::new(),
-        }];
+        let rejection = &mut shop.head.rollout_state.health.rejections[0];
+        (rejection.alternative, rejection.kind) = (Some(1), kind);
         match shop.with(&[("old", FailedStarts(2))]).action() {
             Action::Restore { .. } => "older",
             Action::UpdateRollout(state) if state.rolled_back.is_none() => "newer",
             other => panic!("{other:?}"),
         }
     };
-    assert_eq!(next(599, "configmap/web"), "older");
-    assert_eq!(next(600, "configmap/web"), "newer");
-    assert_eq!(next(10, "secret/web"), "newer");
+    assert_eq!(next(599, quorate_crds::RejectedKind::Settings), "older");
+    assert_eq!(next(600, quorate_crds::RejectedKind::Settings), "newer");
+    assert_eq!(next(10, quorate_crds::RejectedKind::Secrets), "newer");
+}
+
+#[test]
+fn a_surge_pod_tries_a_withheld_secret_as_soon_as_no_pod_serves() {
+    use quorate_crds::RejectedKind::{Secrets, Settings};
+    let next = |succession, kind, pods: [Doing; 2]| {
+        let mut shop = rolled_back(Shop::new(succession, 2), FailedStarts(2)).after(40);
+        shop.head.rollout_state.health.rejections[0].kind = kind;
+        returns_as(shop.with(&pods.map(|doing| ("old", doing))))
+    };
+    assert_eq!(next(Surge, Secrets, [Down(1); 2]), Some(OldContentFails));
+    assert_eq!(next(Surge, Secrets, [Down(1), OLD.1]), None);
+    assert_eq!(next(Surge, Settings, [Down(1); 2]), None);
+    assert_eq!(next(Ordered, Secrets, [Down(1); 2]), None);
 }
 
 #[test]
@@ -282,9 +289,9 @@ fn a_late_failure_of_returned_content_spares_the_change_before_it() {
         let mut shop = Shop::new(Surge, 1).after_a_rotation().observed_for(100);
         if has_returned {
             let earlier = rolled_back(Shop::new(Surge, 1), FailedStarts(2));
-            let mut rejected = earlier.head.rollout_state.health.rejected;
-            rejected[0].standing = Retried;
-            shop.head.rollout_state.health.rejected = rejected;
+            let state = &mut shop.head.rollout_state;
+            let rejection = earlier.head.rollout_state.health.rejections[0].clone();
+            Rejections::of(state).try_again(rejection, OutageOver, &earlier.inputs());
         }
         judged(&shop.with(&[("new", Doing::Crashed(2))]))
     };

@@ -3,8 +3,8 @@
 //! older content must have a record of a successful start.
 //!
 //! Guarantees that the pod has the images and commands that have started on the older content, that
-//! no Secret has changed since, and that running pods stay as they are. A pod that fails on the
-//! older content too returns to the published revision.
+//! no Secret has changed since, and that running pods stay as they are. A pod returns to the
+//! published revision if it fails on the older content too, or if it runs and can reload its files.
 
 use std::collections::BTreeSet;
 
@@ -144,9 +144,7 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
         let id = pod_id(&pod.uid);
         let old = next.pods.remove(&id);
         let new = follow(context, head, (pod, report), old);
-        let is_started =
-            |of: Option<Fallback>| of.is_some_and(|of| of.stage == FallbackStage::Started);
-        next.started += u32::from(is_started(new) && !is_started(old));
+        next.started += u32::from(new.is_some_and(has_started) && !old.is_some_and(has_started));
         let has_room = next.pods.len() < MAX_PODS;
         next.pods
             .extend(new.filter(|_| has_room).map(|new| (id, new)));
@@ -173,6 +171,7 @@ fn follow(
         stage,
         at: inputs.now,
         is_hold: false,
+        has_started: old.is_some_and(has_started),
     };
     let is_refused = |revision| {
         report.state == ReplicaState::Rejected
@@ -184,16 +183,31 @@ fn follow(
             let has_restarted =
                 |one: Exposure<'_>| pod.health.start.running_since >= Some(one.since);
             if is_refused(revision) || one.is_some_and(Exposure::has_crashed_anew) {
-                Some(enter(revision, FallbackStage::Futile))
+                Some(Fallback {
+                    has_started: false,
+                    ..enter(revision, FallbackStage::Futile)
+                })
             } else if one.is_some_and(|one| has_restarted(one) && one.works()) {
-                Some(enter(revision, FallbackStage::Started))
+                // The failure may have been an outage, and its peers run the published files. A pod
+                // that needs the older files a second time keeps them.
+                let reloads = pod.health.is_told && !old.is_some_and(has_started);
+                let stage = if reloads {
+                    FallbackStage::Futile
+                } else {
+                    FallbackStage::Started
+                };
+                Some(Fallback {
+                    has_started: true,
+                    ..enter(revision, stage)
+                })
             } else {
                 old
             }
         }
         Some((FallbackStage::Started, ..)) => old,
         Some((FallbackStage::Futile, _, at))
-            if inputs.seconds_since(at).cast_signed() < inputs.times.fallback_rest() =>
+            if inputs.seconds_since(at).cast_signed() < inputs.times.fallback_rest()
+                && !old.is_some_and(has_started) =>
         {
             old
         }
@@ -206,10 +220,27 @@ fn follow(
             let cannot_start = is_refused(head.revision)
                 || with_files(pod, report, head.revision)
                     .is_some_and(|one| !pod.ready && one.failed_starts() > known.start.crashes + 1);
-            (is_safe && is_there && cannot_start)
+            let is_due = is_safe && is_there && cannot_start;
+            let record = old.filter(|old| old.has_started);
+            is_due
                 .then(|| enter(known.revision, FallbackStage::Trying))
+                .or(record)
         }
     }
+}
+
+/// Whether a pod has started on older content, even if it has the published files again.
+fn has_started(own: Fallback) -> bool {
+    !own.is_hold && (own.has_started || own.stage == FallbackStage::Started)
+}
+
+/// The pods that have started on older content, and have reloaded the published files since.
+pub fn reloaded<'a>(head: &'a Head, inputs: &'a RolloutInputs) -> impl Iterator<Item = &'a Pod> {
+    let all = head.rollout_state.health.fallbacks.as_ref();
+    inputs.pods.staying_followers().filter(move |pod| {
+        let own = all.and_then(|all| all.pods.get(&pod_id(&pod.uid)));
+        own.is_some_and(|own| own.stage == FallbackStage::Futile && own.has_started && pod.ready)
+    })
 }
 
 /// The older revision that a pod has, because it could not start on the published one.
@@ -222,17 +253,18 @@ pub fn of_pod(head: &Head, pod: &Pod, inputs: &RolloutInputs) -> Option<i64> {
 
 /// Why the published revision is suspect: pods that could not start on it have started on older
 /// content. That takes two such pods, or the only pod of a workload.
-pub(super) fn suspicion(head: &Head, inputs: &RolloutInputs) -> Option<Verdict> {
+#[must_use]
+pub fn suspicion(head: &Head, inputs: &RolloutInputs) -> Option<Verdict> {
     let all = head.rollout_state.health.fallbacks.as_ref()?;
-    let has_started = |pod: &&Pod| {
+    let has_needed_it = |pod: &&Pod| {
         let own = all.pods.get(&pod_id(&pod.uid));
-        own.is_some_and(|own| own.stage == FallbackStage::Started && !own.is_hold)
+        own.copied().is_some_and(has_started)
     };
     let staying = || inputs.pods.staying_followers();
-    let first = staying().find(has_started)?;
+    let first = staying().find(has_needed_it)?;
     let mates = staying().filter(|pod| pod.health.workload == first.health.workload);
     (all.started > 1 || mates.count() == 1).then(|| {
-        let names = name_list(staying().filter(has_started).map(|pod| pod.name.as_str()));
+        let names = name_list(staying().filter(has_needed_it).map(|pod| pod.name.as_str()));
         Verdict {
             cause: RollbackCause::NeverWorked,
             reason: format!("pods that cannot start on it have started on older content: {names}"),

@@ -4,7 +4,7 @@
 //! rolled back. Only the gate's answers about the old content tell such an outage from a bad
 //! change, and show when the outage is over.
 
-use quorate_crds::{ContentStanding, Gate, RejectedContent, RollbackCause, head::Head};
+use quorate_crds::{Gate, Rejection, RollbackCause, head::Head};
 
 use super::{Case, implied_gates::with_implied};
 use crate::{
@@ -15,15 +15,18 @@ use crate::{
 /// The last rollback of a config that has no trial running, if gates may still bring the rejected
 /// content back.
 #[must_use]
-pub fn open_rollback<'a>(head: &'a Head, inputs: &RolloutInputs) -> Option<&'a RejectedContent> {
+pub fn open_rollback<'a>(head: &'a Head, inputs: &RolloutInputs) -> Option<&'a Rejection> {
     let state = &head.rollout_state;
-    let rejected = state.rejected(&state.rolled_back.as_ref()?.hash)?;
     let is_idle = state.rollout.is_none() && state.baking_since.is_none();
-    let concerns_gates = rejected.standing == ContentStanding::Withdrawn
-        || rejected.cause == Some(RollbackCause::Gate);
-    let is_recent =
-        inputs.seconds_since(rejected.rollback.at).cast_signed() < inputs.times.memory();
-    (inputs.workload.is_none() && is_idle && concerns_gates && is_recent).then_some(rejected)
+    let last = (state.standing_rejection()).filter(|_| inputs.workload.is_none() && is_idle)?;
+    // A later rollback must not hide that a gate waits for the end of the old password.
+    let all = state.health.rejections.iter();
+    let values = all.filter(|other| other.stands() && other.kind.has_only_values());
+    [last].into_iter().chain(values).find(|rejection| {
+        let age = inputs.seconds_since(rejection.rollback.at).cast_signed();
+        let concerns_gates = rejection.is_withdrawn() || rejection.cause == RollbackCause::Gate;
+        concerns_gates && age < inputs.times.memory()
+    })
 }
 
 /// What the gates have said since a rollback.
@@ -32,6 +35,7 @@ pub struct OldContent<'a> {
     gates: Vec<(Gate, Option<&'a GateState>)>,
     /// The time of the rollback, in Unix seconds.
     since: i64,
+    revision: i64,
 }
 
 impl<'a> OldContent<'a> {
@@ -50,7 +54,14 @@ impl<'a> OldContent<'a> {
         Some(Self {
             gates: asking.map(with_state).collect(),
             since: rejected.rollback.at.as_second(),
+            revision: rejected.rollback.revision,
         })
+    }
+
+    /// Whether the gates are asked because of this rejection.
+    #[must_use]
+    pub const fn are_about(&self, rejection: &Rejection) -> bool {
+        self.revision == rejection.rollback.revision
     }
 
     fn states(&self) -> impl Iterator<Item = &'a GateState> {

@@ -9,9 +9,10 @@ use quorate_crds::{Proof, ReplicaState, Rollout, RolloutState, Span, head::Head,
 
 use crate::{
     decide::{
+        delivery::{halt, stamp},
         facts::{Action, RestartOutcome, RolloutInputs, proofs},
         pods::{
-            self,
+            self, Row, Sides,
             rejections::{rejections, within_deadline},
         },
     },
@@ -30,9 +31,13 @@ const MAX_PROOFS: usize = 8;
 /// not have failed with the revision.
 #[must_use]
 pub fn is_good(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> bool {
-    // A revision in its bake time is not good yet, because its gates may still fail.
+    // A revision in its bake time is not good yet, because its gates may still fail. That of a
+    // protected workload also lasts while pods are being replaced, after the trial has passed.
     if head.rollout_state.baking_since.is_some() {
-        return false;
+        let fails_a_gate = inputs.gates.values().any(|gate| gate.failures > 0);
+        return proofs::of_running_bake(head).is_some()
+            && !fails_a_gate
+            && pods::of_head(rollout, head, inputs).blame().is_none();
     }
     if inputs.workload.is_some() {
         return proofs::with_any_code(head, &head.hash).is_some();
@@ -198,12 +203,38 @@ pub(super) fn with_proof(state: &RolloutState, new: Option<Proof>) -> RolloutSta
     }
 }
 
-/// Records a successful start of a protected workload's pods on the published content, once the
-/// bake time is over.
+/// Whether the published content has passed its trial.
+#[must_use]
+pub fn has_passed_trial(head: &Head, inputs: &RolloutInputs) -> bool {
+    match inputs.workload {
+        Some(_) => proofs::with_any_code(head, &head.hash).is_some(),
+        None => inputs.pods.has_followers() && head.rollout_state.baking_since.is_none(),
+    }
+}
+
+/// Removes the proof of content that has failed before all pods had it.
+pub fn take_back_early_proof(failed: &Head, state: &mut RolloutState) {
+    let early = proofs::of_running_bake(failed);
+    state.proven.retain(|proof| Some(proof) != early);
+}
+
+/// Records a successful start of a protected workload's pods on the published content, once its
+/// trial has passed.
 #[must_use]
 pub fn record_proof(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<Action> {
     let (state, code) = (&head.rollout_state, inputs.code()?);
-    if state.baking_since.is_some() || proofs::of_content(head, &head.hash, code).is_some() {
+    if proofs::of_content(head, &head.hash, code).is_some() {
+        return None;
+    }
+    let is_baking = state.baking_since.is_some();
+    let has_passed = || {
+        state.health.baked_code.as_ref() == Some(code)
+            && state.health.stall.is_none()
+            && halt::standing(head, inputs).is_none()
+            && !stamp::has_settled(rollout, head, inputs)
+            && Sides::of(rollout, head, inputs).row == Row::Passed
+    };
+    if is_baking && !has_passed() {
         return None;
     }
     let started = pods::started(head, inputs);

@@ -9,6 +9,7 @@
 //! under observation while a candidate is tried, and a late failure rolls back to content that has
 //! passed its own observation.
 
+pub mod aftermath;
 pub mod archive;
 pub mod baseline;
 pub mod comparisons;
@@ -27,7 +28,7 @@ pub mod shared_undo;
 
 use std::borrow::Cow;
 
-use quorate_crds::{RollbackCause, Rollout, RolloutState, head::Head};
+use quorate_crds::{RejectedKind, RollbackCause, Rollout, RolloutState, head::Head};
 
 use self::gates::{Bake, GateResults};
 use super::{
@@ -35,7 +36,6 @@ use super::{
         Action, DecisionInput, Desired, RestartOutcome, RolloutInputs, Times, Verdict, rollout_of,
     },
     pods::{self, Finding, Stage, rejections},
-    rejected_changes::is_secret,
 };
 
 pub use remedy::{Obstacle, Remedy};
@@ -98,8 +98,12 @@ impl<'a> Case<'a> {
         if self.inputs.workload.is_none() {
             return self.withholds_secrets();
         }
-        let mut sources = self.head.rollout_state.health.rejected_sources.iter();
-        sources.any(|source| !source.is_released && is_secret(source))
+        self.context.desired.iter().any(|desired| {
+            let blocking = desired.blocking(&self.head.rollout_state, self.inputs);
+            blocking
+                .standing()
+                .any(|of| of.kind != RejectedKind::Settings)
+        })
     }
 
     fn deadline(&self) -> i64 {

@@ -1,4 +1,4 @@
-//! Describes a rollback for its record, and finds the earlier rollbacks that count again.
+//! Describes a rollback for the list of rejections.
 //!
 //! A verdict is about one content with one pod spec. So a protected workload's new pod spec tries
 //! rejected content anew, and the result of that try says nothing about the earlier pod spec.
@@ -7,25 +7,28 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ContentStanding as Standing, Doubt, LogVerdict, PodSet, Proof, RejectedContent, ReplicaState,
-    ReturnReason, RollbackCause, RolledBack, Rollout, RolloutState, head::Head, pod_id,
+    FurtherTry, LogVerdict, Outage, PodSet, Proof, Rejection, ReplicaState, RollbackCause,
+    RolledBack, Rollout, RolloutState, head::Head, pod_id,
 };
 
-use super::{good::with_proof, implied_gates::has_failed_for_refusals};
+use super::{Case, good::with_proof, implied_gates::has_failed_for_refusals, offers, returns};
 use crate::{
     decide::{
-        facts::{DecisionInput, Desired, RolloutInputs, Times, Verdict, proofs},
+        facts::{DecisionInput, RolloutInputs, Times, Verdict, proofs},
         pods::{
             Exposure, Finding, Victims,
             stage::{is_at_work, running_for},
         },
-        rejected_changes::{Comeback, Occasion, RejectedChanges},
+        rejections::{Facts, Failure, Rejections, next_try, pause_after},
     },
-    observed::{Pod, ReplicaReport},
+    observed::{
+        ObservedWorkload, Pod, ReplicaReport,
+        health::{ExitCause, Incident},
+    },
 };
 
 /// The most characters of each reason.
-const MAX_REASON: usize = 300;
+const MAX_REASON: usize = 1000;
 
 /// The most affected pods that the published Secret names.
 const MAX_VICTIMS: usize = 1000;
@@ -42,66 +45,65 @@ pub struct Rollback<'a> {
     pub cause: RollbackCause,
     /// Another good revision that could have been restored.
     pub alternative: Option<i64>,
-    /// Whether the config has an independent source, whose refused values are offered again.
-    pub makes_offers: bool,
+    /// Whether the content had passed its trial.
+    pub has_passed: bool,
+    /// Whether it was published, so that no pod with a sidecar lacked it.
+    pub is_published: bool,
 }
 
 impl Rollback<'_> {
     /// Records the rollback in the state that follows it.
-    pub fn record(&self, state: &mut RolloutState, rollback: RolledBack) {
+    pub fn record(&self, state: &mut RolloutState, rollback: &RolledBack) {
         let heeds_health = self.inputs.defaults.heeds_health(rollback.revision);
-        let returned = state.rejected(&rollback.hash);
-        let returned = returned.filter(|before| before.standing.has_returned());
-        let (retries, excuses) = returned.map_or((0, 0), |before| (before.retries, before.excuses));
-        // A try that new pods have earned begins with its counts at zero. Older versions of the
-        // operator have not counted tries, and have recorded neither a pod spec nor a reason.
-        let is_uncounted =
-            returned.is_some_and(|before| before.code.is_none()) && state.health.returned.is_none();
-        let has_had_second_try = retries > 0 || excuses > 0 || is_uncounted;
-        let offered_since = returned.and_then(|before| before.offered_since);
-        let doubt = self.doubt(&rollback.hash);
-        let standing = self.standing(has_had_second_try, doubt);
-        let failed = self.finding.failed().map(|failed| failed.pod);
-        let mut objectors = failed.chain(self.refusals(&rollback.hash).map(|(pod, _)| pod));
-        let refused_by = objectors
-            .next()
-            .filter(|_| self.makes_offers)
-            .map(|pod| pod_id(&pod.uid));
-        drop(objectors);
-        let pause = self.inputs.times.retry_pause(retries);
-        let has_passed = state.proven.iter().any(|proof| proof.hash == rollback.hash);
-        let pause = pause.filter(|_| self.may_retry(has_passed, excuses > 0));
-        let new = RejectedContent {
-            rollback: RolledBack {
-                reason: rollback.reason.chars().take(MAX_REASON).collect(),
-                ..rollback.clone()
-            },
-            standing,
-            alternative: self.alternative.filter(|_| standing != Standing::Final),
-            cause: Some(self.cause),
-            code: self.inputs.code().cloned(),
-            retry_at: pause
-                .and_then(|pause| Timestamp::from_second(rollback.at.as_second() + pause).ok()),
-            retries,
-            excuses,
-            doubt,
-            offered_since,
-            refused_by,
-            judges: self.judges(&rollback.hash),
-            refuses_requests: self.cause == RollbackCause::Gate
-                && has_failed_for_refusals(self.inputs),
-            logs: self.log_verdict(state),
-        };
+        let mut new = self.describe(state, rollback);
+        let earlier = state.rejected(&rollback.hash).filter(|of| !of.stands());
+        if let Some(earlier) = earlier {
+            (new.tries, new.excuses) = (earlier.tries, earlier.excuses);
+            new.first_at = Some(earlier.since());
+            new.last_try = earlier.last_try.map(|last| FurtherTry {
+                after: last.after.min(rollback.revision - 1),
+                ..last
+            });
+        }
+        let has_failed_pods = self.finding.has_failures() || new.outage.is_some();
+        if new.is_first_failure() && !new.is_aborted() && has_failed_pods {
+            new.alternative = self.alternative;
+        }
+        new.has_spare_pod = self.has_spare_pod(&new);
+        new.retry_at = pause_after(&new, self.failure(&new), self.inputs.times);
+
         let health = &mut state.health;
         health.starts.retain(|known| known.hash != rollback.hash);
-
         health.withdrawn_at = self
             .is_shared()
             .then_some(rollback.at)
             .or(health.withdrawn_at);
         health.victims = self.victims(&rollback.hash).filter(|_| heeds_health);
         health.interrupted = None;
-        RejectedChanges::of(state).reject(rollback, new);
+        Rejections::of(state).reject(new);
+    }
+
+    fn describe(&self, state: &RolloutState, rollback: &RolledBack) -> Rejection {
+        let failed = self.finding.failed().map(|failed| failed.pod);
+        let mut objectors = failed.chain(self.refusals(&rollback.hash).map(|(pod, _)| pod));
+        let objector = objectors.next().filter(|pod| pod.health.origin.is_none());
+        let shortened = RolledBack {
+            reason: rollback.reason.chars().take(MAX_REASON).collect(),
+            ..rollback.clone()
+        };
+        Rejection {
+            pod_specs: match self.inputs.code() {
+                Some(code) => [code.clone()].into(),
+                None => self.judges(&rollback.hash),
+            },
+            outage: self.outage(&rollback.hash),
+            failed_after: self.time_until_joint_failure(),
+            refused_by: objector.map(|pod| pod_id(&pod.uid)),
+            refuses_requests: self.cause == RollbackCause::Gate
+                && has_failed_for_refusals(self.inputs),
+            logs: self.log_verdict(state),
+            ..Rejection::new(shortened, self.cause)
+        }
     }
 
     /// What the logs have shown, if they have given the verdict. A halted release is rolled back
@@ -154,7 +156,7 @@ impl Rollback<'_> {
         stuck.map(|(pod, _)| pod)
     }
 
-    fn doubt(&self, hash: &str) -> Option<Doubt> {
+    fn outage(&self, hash: &str) -> Option<Outage> {
         let has_recovered = |failed: Exposure<'_>| {
             failed.pod.ready
                 && failed.pod.health.origin.is_none()
@@ -162,42 +164,84 @@ impl Rollback<'_> {
         };
         if self.cause == RollbackCause::Aborted {
             None
+        } else if self.is_shared() {
+            Some(Outage::OldPods)
         } else if self.stuck_pods(hash).next().is_some() {
-            Some(Doubt::OldFilesRefused)
-        } else if !self.is_shared() && self.finding.has_crashed_in_outage(&self.inputs.sight) {
-            Some(Doubt::ApiServerDown)
+            Some(Outage::Hook)
+        } else if self.finding.has_crashed_in_outage(&self.inputs.sight) {
+            Some(Outage::ApiServer)
         } else if self.finding.has_only_old_failures() {
-            Some(Doubt::BrokenBefore)
+            Some(Outage::OldFiles)
         } else if self.cause == RollbackCause::Unready && self.finding.failed().all(has_recovered) {
-            Some(Doubt::RecoveredWithIt)
+            Some(Outage::Ended)
         } else {
             None
         }
     }
 
-    fn standing(&self, has_had_second_try: bool, doubt: Option<Doubt>) -> Standing {
-        let has_failures = self.finding.has_failures() || doubt.is_some();
-        if has_had_second_try || self.cause == RollbackCause::Aborted {
-            Standing::Final
-        } else if self.is_shared() || doubt == Some(Doubt::ApiServerDown) {
-            Standing::Withdrawn
-        } else if has_failures || self.finding.cannot_start() {
-            Standing::Blamed
-        } else {
-            Standing::Final
+    /// The seconds for which the pods had the content, if they have then failed together as in an
+    /// outage, and no pod without it could show one. Before the content has passed, only a loss of
+    /// readiness leaves that much doubt.
+    fn time_until_joint_failure(&self) -> Option<u64> {
+        let may_be_outage = match self.cause {
+            RollbackCause::Unready => self.has_passed || self.inputs.pods.has_followers(),
+            RollbackCause::Crashed => self.has_passed,
+            _ => false,
+        };
+        let exposed = self.finding.exposed();
+        let troubled = exposed.iter().filter(|(_, is_troubled)| *is_troubled);
+        if !self.is_published || !may_be_outage || troubled.count() * 2 <= exposed.len() {
+            return None;
         }
+        let lately = self.inputs.now.as_second() - Times::LOOKBACK;
+        let (mut times, mut longest) = (BTreeSet::new(), 0);
+        for failed in self.finding.failed() {
+            let health = &failed.pod.health;
+            let is_failure = |incident: &&Incident| {
+                let is_lasting = incident.until.is_none() || incident.from >= lately;
+                let has_worked = health.start.ready.is_some_and(|of| of.at <= incident.from);
+                is_lasting && has_worked && !incident.is_finish()
+            };
+            if health.ends().any(has_hit_its_limit) {
+                return None;
+            }
+            let failures = failed.incidents().filter(is_failure);
+            let began = failures.map(|incident| incident.from).min()?;
+            times.insert(began);
+            longest = longest.max(began - failed.since.max(health.created_at));
+        }
+        let spread = times.last()? - times.first()?;
+        (spread <= Times::OUTAGE_SPREAD).then(|| (longest + Times::GRACE).cast_unsigned())
     }
 
-    /// Whether another try costs little: the pods have failed soon after a start, and other pods of
-    /// their workloads have kept serving. Content that has passed its bake time, or was retried
-    /// because the old content fails too, may have met an outage of all pods that is just ending.
-    /// For such content it is enough that the workload can spare one pod.
-    fn may_retry(&self, has_passed: bool, was_excused: bool) -> bool {
+    /// Whether each pod that has failed has a peer that works.
+    fn have_serving_peers(&self) -> bool {
+        self.finding.failed().all(|failed| {
+            let mut others = self.inputs.pods.staying_fixed().map(|row| &row.pod);
+            others.any(|of| is_at_work(of) && of.health.workload == failed.pod.health.workload)
+        })
+    }
+
+    /// Whether one pod could try the content again while another serves. Content that has passed,
+    /// or that has returned because the old content fails too, may have met an outage of all pods
+    /// that is just ending. It is then enough that the workload can spare one pod.
+    fn has_spare_pod(&self, new: &Rejection) -> bool {
         let inputs = self.inputs;
-        let has_serving_peer = |pod: &Pod| {
-            let mut others = inputs.pods.staying_fixed().map(|row| &row.pod);
-            others.any(|other| is_at_work(other) && other.health.workload == pod.health.workload)
-        };
+        if inputs.pods.has_followers() {
+            return inputs.pods.staying_followers().count() > 1
+                || offers::leaves_the_pod_serving(new);
+        }
+        let may_end_outage = self.has_passed || new.excuses > 0 || !self.finding.has_failures();
+        if may_end_outage && inputs.can_spare_a_pod() == Some(true) {
+            return true;
+        }
+        self.finding.has_failures() && self.have_serving_peers()
+    }
+
+    /// How the pods have failed. A controller stops by itself at a pod that cannot start, but only
+    /// a Deployment waits at one that works for a while.
+    fn failure(&self, new: &Rejection) -> Failure {
+        let inputs = self.inputs;
         let deadline = self.rollout.progress_deadline().seconds().cast_signed();
         let has_failed_soon = |pod: &Pod| pod.health.crashes() > 0 || running_for(pod) < deadline;
         let has_only_failed_starts = |pod: &Pod| {
@@ -207,14 +251,27 @@ impl Rollback<'_> {
         let failed = || self.finding.failed().map(|exposure| exposure.pod);
         let are_starts = match self.cause {
             RollbackCause::NeverWorked => true,
-            RollbackCause::Crashed => has_passed && failed().all(has_only_failed_starts),
+            RollbackCause::Crashed => self.has_passed && failed().all(has_only_failed_starts),
             _ => false,
         };
-        let is_in_doubt = (has_passed || was_excused) && inputs.can_spare_a_pod() == Some(true);
-        are_starts
-            && !inputs.pods.has_followers()
-            && self.finding.has_failures()
-            && failed().all(|pod| (is_in_doubt || has_serving_peer(pod)) && has_failed_soon(pod))
+        let can_wait = (inputs.workload.as_deref()).is_some_and(ObservedWorkload::can_wait);
+        let wait = inputs.workload.as_ref().and_then(|workload| workload.wait);
+        let can_outwait =
+            |seconds: u64| wait.is_some_and(|of| of.longest_trial() >= seconds.cast_signed());
+        let is_canary = !self.has_passed
+            && matches!(self.cause, RollbackCause::Crashed | RollbackCause::Unready)
+            && !failed().any(|pod| pod.health.ends().any(has_hit_its_limit));
+        if !self.finding.has_failures() {
+            Failure::Other
+        } else if inputs.pods.has_followers() {
+            new.failed_after.map_or(Failure::Other, |_| Failure::AtWork)
+        } else if are_starts && failed().all(has_failed_soon) {
+            Failure::AtStart
+        } else if can_wait && (is_canary || new.failed_after.is_some_and(can_outwait)) {
+            Failure::AtWork
+        } else {
+            Failure::Other
+        }
     }
 
     /// The pods that this rollback affects, with the pods that are still down from the last one.
@@ -243,45 +300,25 @@ impl Rollback<'_> {
     }
 }
 
+/// Whether a container has ended at a limit of its own, which no outage explains.
+fn has_hit_its_limit(end: &Incident) -> bool {
+    let mut exits = end.exit.iter();
+    exits.any(|exit| matches!(exit.cause, ExitCause::OutOfMemory | ExitCause::Eviction))
+}
+
 /// The good revision to restore next, if pods fail on the restored one too.
 #[must_use]
 pub fn alternative(head: &Head) -> Option<i64> {
-    let state = &head.rollout_state;
     head.restored?;
-    state
-        .rejected(&state.rolled_back.as_ref()?.hash)?
-        .alternative
+    head.rollout_state.standing_rejection()?.alternative
 }
 
 /// Records that the alternative is restored, and restarts the affected pods' time to recover.
 pub fn record_alternative(state: &mut RolloutState, now: Timestamp) {
-    RejectedChanges::of(state).use_up_alternatives();
+    Rejections::of(state).use_up_alternatives();
     if let Some(victims) = &mut state.health.victims {
         victims.at = now;
     }
-}
-
-/// The earlier rollbacks whose content is not proposed again by itself.
-pub fn remembered(head: &Head, times: Times, now: Timestamp) -> impl Iterator<Item = &RolledBack> {
-    let all = head.rollout_state.health.rejected.iter();
-    all.filter(|rejected| !rejected.standing.has_returned())
-        .map(|rejected| &rejected.rollback)
-        .filter(move |rollback| now.as_second() - rollback.at.as_second() < times.memory())
-}
-
-/// The state in which an earlier rollback counts again, since its content is desired again.
-#[must_use]
-pub fn recall(head: &Head, desired: &Desired, inputs: &RolloutInputs) -> Option<RolloutState> {
-    let is_desired =
-        |rollback: &&RolledBack| desired.is_known_as(&rollback.hash, rollback.inputs.as_ref());
-    let state = &head.rollout_state;
-    if state.rolled_back.iter().any(|last| is_desired(&last)) {
-        return None;
-    }
-    let earlier = remembered(head, inputs.times, inputs.now).find(is_desired)?;
-    let mut next = state.clone();
-    RejectedChanges::of(&mut next).reject_again(earlier);
-    Some(next)
 }
 
 /// The state in which a new pod spec tries the rejected content of its sources, because the content
@@ -294,48 +331,46 @@ pub fn recall(head: &Head, desired: &Desired, inputs: &RolloutInputs) -> Option<
 pub fn try_with_new_code(context: &DecisionInput<'_>, head: &Head) -> Option<RolloutState> {
     let (state, workload) = (&head.rollout_state, context.inputs.workload.as_ref()?);
     let (code, desired) = (&workload.template.code, context.desired.as_ref().ok()?);
-    let (rejected, good) = match &state.rolled_back {
-        Some(rollback) => (rollback, &head.hash),
-        None => (
-            &on_trial(head)
-                .filter(|trial| trial.code.as_ref() != Some(code))?
-                .rollback,
-            &context.log.get(&head.last_good?)?.hash,
-        ),
+    let (rejection, rollback, good) = if let Some(rollback) = &state.rolled_back {
+        (state.rejection_of(rollback)?, rollback, &head.hash)
+    } else {
+        let tried = on_trial(head).filter(|tried| !tried.pod_specs.contains(code))?;
+        let good = context.log.get(&head.last_good?)?;
+        (tried, &tried.rollback, &good.hash)
     };
     let current = workload.current().and_then(|version| version.hash());
-    let has_that_content = desired.is_known_as(&rejected.hash, rejected.inputs.as_ref())
-        && current.is_none_or(|current| *current == rejected.hash);
-    if !has_that_content {
-        return None;
-    }
+    let has_that_content = desired.is_known_as(&rollback.hash, rollback.inputs.as_ref())
+        && current.is_none_or(|current| *current == rollback.hash);
+    let facts = Facts {
+        has_new_protected_spec: has_that_content && proofs::of_code(head, code).is_none(),
+        ..Facts::NONE
+    };
+    let reason = next_try(rejection, &facts)?;
+    let mut change = returns::everything(&Case::new(context, head), desired, rejection);
+    change.rollback.hash.clone_from(&rollback.hash);
     let mut next = state.clone();
-    let comeback = Comeback::on(
-        Occasion::PodSpec(code),
-        ReturnReason::NewPodSpec,
-        context.inputs,
-    );
-    let has_returned = RejectedChanges::of(&mut next).bring_back(rejected, comeback);
+    Rejections::of(&mut next).try_again(change, reason, context.inputs);
     let inherited = proofs::with_any_code(head, good).map(|proof| Proof {
         code: code.clone(),
         ..proof.clone()
     });
-    has_returned.then(|| with_proof(&next, inherited))
+    Some(with_proof(&next, inherited))
 }
 
 /// The record of the published content, if the content has returned from a rollback and has not
 /// worked yet.
-fn on_trial(head: &Head) -> Option<&RejectedContent> {
+fn on_trial(head: &Head) -> Option<&Rejection> {
     let rejected = head.rollout_state.rejected(&head.hash)?;
     let is_unproven = proofs::with_any_code(head, &head.hash).is_none();
-    (rejected.standing.has_returned() && is_unproven).then_some(rejected)
+    (!rejected.stands() && is_unproven).then_some(rejected)
 }
 
 /// Rejected content may have returned for a new pod spec. If that pod spec is gone before the
 /// content has worked, the earlier verdict holds again.
 pub(super) fn verdict_for_other_code(head: &Head, inputs: &RolloutInputs) -> Option<Verdict> {
     let rejected = on_trial(head)?;
-    (rejected.code.as_ref()? != inputs.code()?).then(|| Verdict {
+    let (specs, code) = (&rejected.pod_specs, inputs.code()?);
+    (!specs.is_empty() && !specs.contains(code)).then(|| Verdict {
         cause: RollbackCause::Rejected,
         reason: format!(
             "it was tried again for a release that is gone, and has never worked: {}",

@@ -11,7 +11,7 @@
 
 use quorate_crds::{FailedRelease, RollbackCause, RolloutState, WorkloadKind};
 
-use super::{Case, Obstacle, Remedy};
+use super::{Case, Obstacle, Remedy, good};
 use crate::decide::{
     delivery::{halt, rotation},
     facts::{Action, PodRow, Times, Traits, Verdict, proofs},
@@ -164,8 +164,8 @@ impl Case<'_> {
                     ..failure.clone()
                 })));
             }
-            let has_returned = (state.rejected(&head.hash))
-                .is_some_and(|rejected| rejected.standing.has_returned());
+            let has_returned =
+                (state.rejected(&head.hash)).is_some_and(|rejected| !rejected.stands());
             let is_taken_back = state.rolled_back.is_some();
             let is_open = is_taken_back || (has_returned && is_baking);
             return if is_open {
@@ -350,6 +350,9 @@ impl Case<'_> {
 
     fn state_with(&self, failure: Option<FailedRelease>) -> RolloutState {
         let mut state = self.head.rollout_state.clone();
+        if failure.is_some() {
+            good::take_back_early_proof(self.head, &mut state);
+        }
         state.health.failed_release = failure;
         state
     }

@@ -1,85 +1,240 @@
-//! Decides when content that was rolled back is tried again, because it may not have been the
-//! cause.
+//! Gathers the facts for [`next_try`], and chooses which rejected sources the next try has.
 //!
-//! [`due`] finds the evidence in what the pods and gates have done since the rollback. The table of
-//! [`ReturnRule`](crate::decide::rejected_changes::ReturnRule) says how often each reason applies.
-//!
-//! Guarantees that content returns a bounded number of times. If both contents keep failing, the
-//! newer content stays in the end, as it would without Quorate. Assumes that a fresh pod on the old
-//! content meets the same conditions as a fresh pod on the new content.
+//! If both contents keep failing, the newer content stays in the end, as it would without Quorate.
 
 use jiff::Timestamp;
 use quorate_crds::{
-    ContentStanding as Standing, Doubt, RejectedContent, ReturnReason, RollbackCause, RolledBack,
-    head::Head,
+    Outage, PartSet, RejectedKind, Rejection, ReturnReason, RolledBack, head::Head,
 };
 
-use super::{Case, gates_after_rollback::OldContent, offers, rejected};
-use crate::{
-    decide::{
-        delivery::replace,
-        facts::{RolloutInputs, Times, Traits, proofs},
-        pods::{
-            self, Exposure, Finding, Stage, Starts, Victims,
-            stage::{down_for, running_for},
-        },
-        rejected_changes::{LAST_EXCUSE, Occasion, is_secret, may_return},
-    },
-    observed::{GateState, Pod, Succession, health::Incident},
+use super::{Case, aftermath::Aftermath, rejected};
+use crate::decide::{
+    facts::{Desired, RolloutInputs, Split, Times, Traits, proofs},
+    pods::{Exposure, Finding},
+    rejections::{Facts, LAST_EXCUSE, next_try},
 };
+
+/// A try that is due.
+pub struct Return {
+    /// What is tried.
+    pub change: Rejection,
+    /// Why.
+    pub reason: ReturnReason,
+}
+
+/// The try that is due while the desired content is blocked.
+#[must_use]
+pub fn due(case: &Case<'_>, desired: &Desired) -> Option<Return> {
+    let standing = Standing::of(case, desired);
+    if let Some(change) = standing.together() {
+        let facts = Facts {
+            has_changed: true,
+            ..Facts::NONE
+        };
+        let reason = next_try(&change, &facts)?;
+        return Some(Return { change, reason });
+    }
+    standing.all.iter().enumerate().find_map(|(index, own)| {
+        // Only the pods' last failure says something about the old content.
+        let is_newest = index == 0;
+        let facts = Facts {
+            has_changed: standing.has_outlasted_a_rotation(own),
+            ..Aftermath::of(case, own).map_or(Facts::NONE, |aftermath| aftermath.facts(is_newest))
+        };
+        let reason = next_try(own, &facts)?;
+        let change = match reason {
+            ReturnReason::OldContentFails => standing.excused()?,
+            _ => (*own).clone(),
+        };
+        Some(Return { change, reason })
+    })
+}
+
+/// A rejection with the parts of all that stand, for a try of the sources as they are.
+pub(super) fn everything(case: &Case<'_>, desired: &Desired, last: &Rejection) -> Rejection {
+    let blocking = desired.blocking(&case.head.rollout_state, case.inputs);
+    let others = blocking.standing().flat_map(|of| of.parts.clone());
+    let parts: PartSet = others.chain(last.parts.clone()).collect();
+    Rejection {
+        kind: desired.split.kind_of(&parts),
+        parts,
+        ..last.clone()
+    }
+}
+
+/// The rejections that keep the present sources from the pods.
+struct Standing<'a> {
+    case: &'a Case<'a>,
+    split: &'a Split,
+    /// Those that no person has asked for, the last to fail first.
+    all: Vec<&'a Rejection>,
+}
+
+impl<'a> Standing<'a> {
+    fn of(case: &'a Case<'a>, desired: &'a Desired) -> Self {
+        let state = &case.head.rollout_state;
+        let mut all: Vec<_> = desired.blocking(state, case.inputs).standing().collect();
+        all.extend(state.standing_rejection().filter(|own| !all.contains(own)));
+        all.retain(|rejection| !rejection.is_aborted() && rejection.stands());
+        all.sort_by_key(|rejection| std::cmp::Reverse(rejection.rollback.revision));
+        let split = &desired.split;
+        Self { case, split, all }
+    }
+
+    fn listed(&self) -> impl Iterator<Item = &'a Rejection> {
+        self.case.head.rollout_state.health.rejections.iter()
+    }
+
+    /// One rejection for the new parts of several.
+    fn join(&self, some: &[&Rejection]) -> Option<Rejection> {
+        let first = some.first()?;
+        if some.len() == 1 {
+            return Some((*first).clone());
+        }
+        let parts = some.iter().flat_map(|one| self.split.new_parts(one));
+        let parts: PartSet = parts.collect();
+        let known = self.listed().find(|known| known.parts == parts);
+        Some(Rejection {
+            kind: self.split.kind_of(&parts),
+            parts,
+            ..known.unwrap_or(first).clone()
+        })
+    }
+
+    /// The sources that have failed one after the other and never together, as a login and its
+    /// password do. A change that returns after its outage anyway waits for that.
+    fn together(&self) -> Option<Rejection> {
+        let mut some = self.all.clone();
+        some.retain(|one| one.kind != RejectedKind::Independent && !one.parts.is_empty());
+        if some.len() < 2 || some.first()?.is_withdrawn() {
+            return None;
+        }
+        let joint = self.join(&some)?;
+        let was_tried = self.listed().any(|old| joint.parts.is_subset(&old.parts));
+        (!was_tried).then_some(joint)
+    }
+
+    /// Whether an edit has failed beside a new value that no longer stands in its way. A password
+    /// that is not valid yet, or not any more, fails a canary as a bad edit does.
+    fn has_outlasted_a_rotation(&self, edit: &Rejection) -> bool {
+        let Case {
+            inputs, context, ..
+        } = self.case;
+        let has_failed_alone = |value: &Rejection| {
+            value.kind == RejectedKind::Independent
+                && !value.parts.is_disjoint(&edit.beside)
+                && value.since() >= edit.rollback.at
+        };
+        let was_canary =
+            inputs.workload.is_some() || !context.log.contains_key(&edit.rollback.revision);
+        let may_have_lacked_it = was_canary
+            && Traits::of(edit.cause).may_be_a_password
+            && !edit.beside.is_disjoint(&self.split.published);
+        let is_first_failure = edit.last_try.is_none() && edit.is_first_failure();
+        is_first_failure && (may_have_lacked_it || self.listed().any(has_failed_alone))
+    }
+
+    /// What is tried because the old content fails. Its password may have been revoked, so the
+    /// Secrets go alone at first, and then in turns with all that was rejected.
+    fn excused(&self) -> Option<Rejection> {
+        let excuses = self.all.iter().map(|one| one.excuses).max()?;
+        let change = match self.secrets_alone() {
+            Some(secrets) if secrets.excuses == 0 => return Some(secrets),
+            Some(secrets) if excuses.is_multiple_of(2) => secrets,
+            _ => self.join(&self.all)?,
+        };
+        (excuses < LAST_EXCUSE).then_some(Rejection { excuses, ..change })
+    }
+
+    /// The rejected Secrets and independent values without the other sources.
+    fn secrets_alone(&self) -> Option<Rejection> {
+        let mut values = self.all.clone();
+        values.retain(|one| one.kind.has_only_values());
+        self.join(&values).or_else(|| {
+            let mixed = (self.all.iter()).find(|one| one.kind == RejectedKind::Mixed)?;
+            let parts = &self.split.new_parts(mixed) & &self.split.secrets;
+            (!parts.is_empty()).then(|| Rejection {
+                kind: RejectedKind::Secrets,
+                parts,
+                ..(*mixed).clone()
+            })
+        })
+    }
+}
 
 /// Whether these failures do not roll the published content back, because the old content has
 /// failed too. A pod that has worked since the content returned shows that the outage is over, so a
 /// later failure of that pod counts.
 #[must_use]
 pub fn excuses(head: &Head, finding: &Finding<'_>, inputs: &RolloutInputs) -> bool {
-    let holds = |rejected: &&RejectedContent| {
-        let is_for_this_code = rejected.code.is_none() || rejected.code.as_ref() == inputs.code();
-        rejected.standing == Standing::Excused && is_for_this_code
+    let holds = |rejection: &&Rejection| {
+        let specs = &rejection.pod_specs;
+        let is_for_this_code =
+            (inputs.code()).is_none_or(|code| specs.is_empty() || specs.contains(code));
+        let reason = rejection.trial().map(|trial| trial.reason);
+        // If the Secrets do not help by themselves, the other rejected sources are tried with them.
+        let leaves_others_untried = inputs.workload.is_some()
+            && head.rollout_state.rolled_back.is_some()
+            && rejection.excuses == 1;
+        reason == Some(ReturnReason::OldContentFails) && is_for_this_code && !leaves_others_untried
     };
-    let Some(rejected) = head.rollout_state.rejected(&head.hash).filter(holds) else {
+    let Some(rejection) = head.rollout_state.rejected(&head.hash).filter(holds) else {
         return false;
     };
     let since = head.decided_at.as_second();
-    let is_recent = inputs.now.as_second() < since + inputs.times.excuse(rejected.excuses);
+    let is_recent = inputs.now.as_second() < since + inputs.times.excuse(rejection.excuses);
     finding.failed().all(|failed| {
         if failed.pod.health.origin.is_none() {
             return failed.is_judged_by_start();
         }
         let has_worked = Exposure { since, ..failed }.has_worked();
-        rejected.excuses >= LAST_EXCUSE || (!has_worked && (is_recent || failed.pod.ready))
+        rejection.excuses >= LAST_EXCUSE || (!has_worked && (is_recent || failed.pod.ready))
     })
+}
+
+/// Whether a protected workload has got another change since its last rollback, and has never
+/// worked with that. Its failures then say nothing about the old content.
+#[must_use]
+pub fn has_unproven_successor(head: &Head, inputs: &RolloutInputs) -> bool {
+    let state = &head.rollout_state;
+    let mut last = state.rolled_back.iter();
+    inputs.workload.is_some()
+        && head.restored.is_none()
+        && last.any(|last| last.revision < head.revision)
+        && state.rejected(&head.hash).is_none()
+        && proofs::with_any_code(head, &head.hash).is_none()
 }
 
 /// Whether rolled back content may return soon, so that the pods must be listed.
 #[must_use]
 pub fn is_open(head: &Head, times: Times, now: Timestamp) -> bool {
     let state = &head.rollout_state;
-    let last = state.rolled_back.as_ref();
-    let Some(rejected) = last.and_then(|rollback| state.rejected(&rollback.hash)) else {
-        return false;
-    };
-    let age = now.as_second() - rejected.rollback.at.as_second();
-    match rejected.standing {
-        _ if rejected.retry_at.is_some() => age < times.memory(),
-        // Without the right to evict, a broken pod stays until a person replaces it. That may take
-        // long, so content that is in doubt may return after the observation period too.
-        Standing::Blamed if rejected.doubt.is_some() => age < times.memory(),
-        Standing::Blamed => age < times.observation(),
-        Standing::Withdrawn => age < times.memory(),
-        Standing::Final | Standing::Retried | Standing::Excused => false,
+    let mut all = state.health.rejections.iter();
+    state.rolled_back.is_some() && all.any(|rejection| is_watched(rejection, times, now))
+}
+
+/// Whether the end of a pause or of an outage can still bring a change back.
+pub(super) fn is_watched(rejection: &Rejection, times: Times, now: Timestamp) -> bool {
+    let age = now.as_second() - rejection.rollback.at.as_second();
+    if let Some(at) = rejection.retry_at {
+        return now.as_second() < at.as_second() + times.memory();
     }
+    // Without the right to evict, a broken pod stays until a person replaces it. That may take
+    // long, so a sign of an outage counts after the observation period too.
+    let limit = match rejection.outage {
+        Some(_) => times.memory(),
+        None if Traits::of(rejection.cause).is_refusal => 0,
+        None => times.observation(),
+    };
+    rejection.stands() && rejection.is_first_failure() && age < limit
 }
 
 /// Whether the last rollback of a config was for a crash in an outage of the API server, and its
 /// change is due to return as soon as the pods are healthy.
 #[must_use]
 pub fn follows_api_outage(head: &Head) -> bool {
-    let state = &head.rollout_state;
-    let last = (state.rolled_back.as_ref()).and_then(|rollback| state.rejected(&rollback.hash));
-    last.is_some_and(|last| {
-        last.standing == Standing::Withdrawn && last.doubt == Some(Doubt::ApiServerDown)
-    })
+    let last = head.rollout_state.standing_rejection();
+    last.is_some_and(|last| last.is_withdrawn() && last.outage == Some(Outage::ApiServer))
 }
 
 /// Whether a rollback is about to end a pod that has failed. Content that returned now would keep
@@ -95,504 +250,19 @@ pub fn awaits_take_back(rollback: &RolledBack, inputs: &RolloutInputs) -> bool {
     inputs.workload.is_some() && is_fresh && has_failed_pod
 }
 
-/// The reason for which rolled back content returns now. The first that applies gives its name.
-#[must_use]
-pub fn due(case: &Case<'_>, rollback: &RolledBack) -> Option<ReturnReason> {
-    let (head, inputs) = (case.head, case.inputs);
-    let rejected = head.rollout_state.rejected(&rollback.hash)?;
-    let gates = OldContent::of(case);
-    let is_judged = inputs.defaults.heeds_health(rollback.revision)
-        || matches!(rejected.standing, Standing::Blamed | Standing::Withdrawn)
-        || rejected.offered_since.is_some()
-        || gates.is_some();
-    if !is_judged || inputs.is_aside() {
-        return None;
-    }
-    let mut witnesses = pods::readers(head, inputs);
-    witnesses.extend(pods::started(head, inputs));
-    let aftermath = Aftermath {
-        case,
-        rejected,
-        cause: head.rollout_state.rollback_cause(rollback),
-        since: rollback.at.max(head.decided_at).as_second(),
-        is_open: is_open(head, inputs.times, inputs.now),
-        gates,
-        witnesses,
-        starts: pods::starts(&case.rollout, head, inputs).at_any_time(),
-    };
-    let awaits_offer = rejected.offered_since.is_some()
-        && (rejected.retry_at.is_some() || rejected.standing.has_returned());
-    if awaits_offer && !aftermath.have_fixed_content() {
-        // The pods may still be reloading a revision that was just published. An offer must not
-        // overtake that revision, so it waits a moment.
-        let has_settled = inputs.seconds_since(head.decided_at).cast_signed() >= Times::REPORT_LAG;
-        // The old password may have been revoked before the rollback.
-        let is_needed =
-            aftermath.old_content_fails() || aftermath.gates.iter().any(OldContent::keeps_failing);
-        let is_due = has_settled && offers::is_due(rejected, is_needed, inputs);
-        return is_due.then_some(ReturnReason::Offer);
-    }
-    let occasion = Occasion::Evidence(inputs.times);
-    let allows = |reason| may_return(&head.rollout_state, rollback, reason, occasion);
-    if allows(ReturnReason::ServerHasSecret) && aftermath.has_gone_before_its_server() {
-        return (!awaits_take_back(rollback, inputs)).then_some(ReturnReason::ServerHasSecret);
-    }
-    if aftermath.has_not_helped() {
-        let is_due = allows(ReturnReason::OldContentFails) && aftermath.may_excuse();
-        return is_due.then_some(ReturnReason::OldContentFails);
-    }
-    aftermath.reason_for_retry(allows)
-}
-
-/// Whether the only pod goes on failing with its old files. An outage and a pod that the change has
-/// hung look the same there, and the pod is soon evicted. If the outage ends at about that time,
-/// its successor shows nothing. So this evidence is recorded while the pod exists.
-#[must_use]
-pub fn only_pod_fails_on_old_files(case: &Case<'_>, rollback: &RolledBack) -> bool {
-    let (head, inputs) = (case.head, case.inputs);
-    let is_blamed = (head.rollout_state.rejected(&rollback.hash))
-        .is_some_and(|rejected| rejected.standing == Standing::Blamed && rejected.doubt.is_none());
-    let Some(victims) = Victims::of(inputs).filter(|victims| is_blamed && victims.is_recent())
-    else {
-        return false;
-    };
-    let [only] = pods::readers(head, inputs)[..] else {
-        return false;
-    };
-    let health = &only.pod.health;
-    let has_had_time = health.listed_at - only.since >= Times::GRACE + health.probes.recovery;
-    let stays_down = health.lasting().is_some_and(|down| down.from <= only.since)
-        && !health.is_backing_off
-        && health.start.running_since < Some(only.since);
-    victims.has(only.pod) && ((stays_down && has_had_time) || only.has_crashed_anew())
-}
-
 /// The still older revision to restore first, when pods fail on the restored revision too. The
 /// restored revision was under observation at the rollback, so it may be the cause, but only of a
 /// failure that follows soon. A Secret that the pods lack is tried before the older revision,
 /// because their password may have been revoked.
 #[must_use]
-pub fn older_alternative(case: &Case<'_>, rollback: &RolledBack) -> Option<i64> {
+pub fn older_alternative(case: &Case<'_>, next: &Return) -> Option<i64> {
     let (state, inputs) = (&case.head.rollout_state, case.inputs);
+    let rollback = state.rolled_back.as_ref()?;
     let is_recent = inputs.seconds_since(rollback.at).cast_signed() < inputs.times.observation();
-    let mut sources = state.health.rejected_sources.iter();
-    let lacks_untried_secret = state.rejected(&rollback.hash)?.excuses == 0
-        && sources.any(|source| !source.is_released && is_secret(source));
-    let logged =
-        rejected::alternative(case.head).filter(|older| case.context.log.contains_key(older));
-    logged.filter(|_| is_recent && !lacks_untried_secret)
-}
-
-/// What has happened since a rollback.
-struct Aftermath<'a> {
-    case: &'a Case<'a>,
-    rejected: &'a RejectedContent,
-    cause: RollbackCause,
-    /// When the pods last got older content, in Unix seconds.
-    since: i64,
-    is_open: bool,
-    /// What the gates of a config say of the old content.
-    gates: Option<OldContent<'a>>,
-    /// The pods that have the old content.
-    witnesses: Vec<Exposure<'a>>,
-    starts: Starts,
-}
-
-impl<'a> Aftermath<'a> {
-    /// Whether all pods get their content by a restart, and none as new files.
-    fn have_fixed_content(&self) -> bool {
-        !self.case.inputs.pods.has_followers()
-    }
-
-    fn is_most(&self, count: usize) -> bool {
-        count * 2 > self.witnesses.len()
-    }
-
-    fn has_waited(&self) -> bool {
-        let inputs = self.case.inputs;
-        inputs.now.as_second() - self.since >= inputs.times.aftermath()
-    }
-
-    fn is_withdrawn(&self) -> bool {
-        self.is_open && self.rejected.standing == Standing::Withdrawn
-    }
-
-    fn is_blamed(&self) -> bool {
-        self.is_open && self.rejected.standing == Standing::Blamed
-    }
-
-    /// Whether the content may have failed only because it came before its server. A client cannot
-    /// log in with a new password until the server has restarted with that password.
-    fn has_gone_before_its_server(&self) -> bool {
-        let (
-            Case {
-                head,
-                inputs,
-                context,
-                ..
-            },
-            rollback,
-        ) = (self.case, &self.rejected.rollback);
-        let tried_at =
-            (context.log.get(&rollback.revision)).map_or(rollback.at, |entry| entry.time);
-        inputs.protected.peer_has_secret_since > Some(tried_at.as_second())
-            && replace::hindrance(head, inputs, self.starts.deadline).is_none()
-    }
-
-    fn has_not_helped(&self) -> bool {
-        if self.have_fixed_content() {
-            // A restart with the newer content may be what ends the outage. So the content does not
-            // wait for the end of an outage that goes on with the old content.
-            let unready = self.witnesses.iter().filter(|witness| !witness.pod.ready);
-            let outage_goes_on =
-                self.is_withdrawn() && self.has_waited() && self.is_most(unready.count());
-            outage_goes_on || self.old_content_fails()
-        } else {
-            // Content that was rolled back in an outage waits for the end of the outage, because a
-            // canary pod would only meet that outage again.
-            let stays_broken = self.is_blamed() && self.files_have_not_helped();
-            stays_broken || (!self.is_withdrawn() && self.old_content_fails())
-        }
-    }
-
-    /// Whether pods fail on the old content, as they do when its password has been revoked. One pod
-    /// that cannot start is enough if the newer content can be tried without ending another pod.
-    fn old_content_fails(&self) -> bool {
-        let failing = self.witnesses.iter().map(|witness| witness.pod);
-        let failing: Vec<_> = failing.filter(|pod| self.keeps_failing(pod)).collect();
-        let ends_others = self.case.inputs.workload.as_ref().is_some_and(|workload| {
-            matches!(
-                workload.state.succession,
-                Succession::Recreate | Succession::Parallel
-            )
-        });
-        let one_is_enough = self.have_fixed_content() && !ends_others;
-        let cannot_start = failing.iter().any(|pod| Stage::of(pod) != Stage::Unready);
-        // A pod that has been down since the change says nothing about the old content, so it is
-        // left out of the total.
-        let is_left_over = |witness: &&Exposure<'_>| {
-            let is_victim =
-                Victims::of(self.case.inputs).is_some_and(|victims| victims.has(witness.pod));
-            is_victim
-                && witness
-                    .pod
-                    .health
-                    .lasting()
-                    .is_some_and(|down| down.from < self.since)
-        };
-        let heard = self.witnesses.len() - self.witnesses.iter().filter(is_left_over).count();
-        let has_secrets = !self.have_fixed_content() && self.case.withholds_secrets();
-        let fails_a_gate = has_secrets
-            && self
-                .gates
-                .as_ref()
-                .is_some_and(OldContent::has_stopped_working);
-        // Refused content normally stays rejected. But a check may have refused a password that was
-        // not valid yet, so content with Secrets may return.
-        let is_open_to_doubt = has_secrets || !Traits::of(self.cause).is_refusal;
-        let fails_a_gate = fails_a_gate || self.old_password_floods();
-        is_open_to_doubt
-            && (failing.len() * 2 > heard || (one_is_enough && cannot_start) || fails_a_gate)
-    }
-
-    /// Whether an old pod's log floods while a Secret is withheld. Any outage floods it too, and
-    /// must not use up all tries within minutes, so each further try follows a longer pause.
-    fn old_password_floods(&self) -> bool {
-        let (inputs, excuses) = (self.case.inputs, self.rejected.excuses);
-        let age = inputs
-            .seconds_since(self.rejected.rollback.at)
-            .cast_signed();
-        let has_rested = excuses == 0 || age >= inputs.times.excuse(excuses);
-        inputs.logs.does_old_content_flood() && self.case.holds_a_secret_back() && has_rested
-    }
-
-    /// Whether a pod has failed since the rollback, and not by a stray crash or a brief outage.
-    fn keeps_failing(&self, pod: &Pod) -> bool {
-        let Some((incident, _)) = self.starts.failure(pod) else {
-            return false;
-        };
-        let is_lasting = match Stage::of(pod) {
-            Stage::Crashing => {
-                self.starts.unusual_crashes(pod) > 1 && incident.run_time() < Some(Times::STRAY)
-            }
-            Stage::Uncreatable => true,
-            Stage::Starting => incident.exit.is_none() || running_for(pod) >= self.starts.deadline,
-            Stage::Unready => down_for(pod) >= Times::STILL_DOWN,
-            Stage::Ready | Stage::Resting | Stage::Unscheduled | Stage::Lost | Stage::Preparing => {
-                false
-            }
-        };
-        // A crash in the second of the rollback may be the one that has caused it.
-        let is_later =
-            incident.from > self.since || (incident.from == self.since && incident.exit.is_none());
-        is_lasting && is_later
-    }
-
-    /// Whether the content may be retried because the old content fails too. After the last such
-    /// retry the content stays for good, so that retry is allowed only when no pod serves.
-    fn may_excuse(&self) -> bool {
-        let Case { head, inputs, .. } = self.case;
-        let is_last = self.rejected.excuses >= LAST_EXCUSE - 1;
-        let is_down = self.have_fixed_content()
-            && (inputs.pods.staying_fixed().all(|row| !row.pod.ready)
-                || inputs.logs.does_old_content_flood());
-        (!is_last || is_down) && replace::hindrance(head, inputs, self.starts.deadline).is_none()
-    }
-
-    /// The first reason for a retry that has its evidence, and that `allows` accepts.
-    fn reason_for_retry(&self, allows: impl Fn(ReturnReason) -> bool) -> Option<ReturnReason> {
-        let was_unready = self.is_blamed() && self.cause == RollbackCause::Unready;
-        if was_unready && allows(ReturnReason::RecoveredWithIt) && self.has_recovered_with_it() {
-            return Some(ReturnReason::RecoveredWithIt);
-        }
-        let had_recovered = self.rejected.doubt == Some(Doubt::RecoveredWithIt);
-        let evidence = [
-            (ReturnReason::OutageOver, self.is_withdrawn()),
-            (
-                ReturnReason::StartMayHaveFailedByChance,
-                self.is_pause_over(),
-            ),
-            (
-                ReturnReason::RecoveredWithIt,
-                self.is_blamed() && had_recovered,
-            ),
-            (
-                ReturnReason::OldFilesDidNotHelp,
-                self.is_blamed() && self.was_innocent(),
-            ),
-            (
-                ReturnReason::GateRecovered,
-                self.has_outlasted_a_gate_failure()
-                    || self.has_a_successor_outlasted_one()
-                    || self.do_logs_clear_it(),
-            ),
-        ];
-        let (reason, _) =
-            (evidence.into_iter()).find(|(reason, holds)| *holds && allows(*reason))?;
-        (self.are_all_well() && self.do_gates_allow_a_try()).then_some(reason)
-    }
-
-    /// Whether the old content has given what the logs were held against the change for: a flood
-    /// that is over now, or each line that was taken for a refusal.
-    fn do_logs_clear_it(&self) -> bool {
-        let Case { head, inputs, .. } = self.case;
-        let is_usual = |line| head.rollout_state.health.usual_lines.contains(line);
-        self.rejected.logs.as_ref().is_some_and(|verdict| {
-            if verdict.lines.is_empty() {
-                inputs.logs.is_outage_over()
-            } else {
-                verdict.lines.iter().all(is_usual)
-            }
-        })
-    }
-
-    /// Whether the time for a planned retry has come.
-    fn is_pause_over(&self) -> bool {
-        let (inputs, rejected) = (self.case.inputs, self.rejected);
-        let is_time = rejected.retry_at.is_some_and(|at| at <= inputs.now);
-        // The workload may have been scaled down since the retry was planned, and the retry would
-        // then risk its only pod. So this is checked again.
-        let can_spare_a_pod = inputs.can_spare_a_pod() != Some(false);
-        self.is_open && is_time && rejected.offered_since.is_none() && can_spare_a_pod
-    }
-
-    /// Whether the outage is over, as far as gates can tell. The gates of a protected workload
-    /// delay a try only for a while, because the workload's restart may be what ends the outage.
-    fn do_gates_allow_a_try(&self) -> bool {
-        if let Some(gates) = &self.gates {
-            return gates.is_passing() || (!gates.is_failing() && self.has_waited());
-        }
-        let mut gates = self.case.inputs.gates.values();
-        self.has_waited() || gates.all(|gate| gate.old_failing_for().is_none())
-    }
-
-    /// Whether a gate went on failing with the old files, and a container that has kept running
-    /// passes the gate now. A container that has restarted may have been cured by the restart, so
-    /// it shows no outage. A successor that has struggled to start does show one.
-    fn has_outlasted_a_gate_failure(&self) -> bool {
-        let has_failed_too = self.gates.as_ref().is_some_and(OldContent::has_failed_too);
-        let victims = Victims::of(self.case.inputs);
-        let has_recovered = |witness: &Exposure<'_>| {
-            witness.pod.health.start.running_since < Some(self.since)
-                && victims.is_none_or(|victims| victims.damage(witness.pod).is_none())
-        };
-        let was_outage =
-            self.witnesses.iter().any(has_recovered) || self.has_a_successor_struggled();
-        has_failed_too && was_outage
-    }
-
-    /// The same for a protected workload, whose rollback replaces the pods: a gate has failed on a
-    /// pod that had long been ready with the old content, and passes on the same container now.
-    fn has_a_successor_outlasted_one(&self) -> bool {
-        let inputs = self.case.inputs;
-        let has_met_outage = |gate: &GateState| {
-            let failed_at = (gate.old_failed_at).filter(|at| gate.old_passed_at > Some(*at));
-            let Some(settled_at) = failed_at.map(|at| at.as_second() - Times::GRACE) else {
-                return false;
-            };
-            let was_ready = |witness: &Exposure<'_>| {
-                let start = witness.pod.health.start;
-                start.ready.is_some_and(|ready| ready.at <= settled_at)
-                    && start.running_since <= Some(settled_at)
-            };
-            settled_at >= self.since && self.witnesses.iter().any(was_ready)
-        };
-        let is_recent = inputs.now.as_second() - self.since < inputs.times.observation();
-        inputs.workload.is_some()
-            && is_recent
-            && self.cause == RollbackCause::Gate
-            && inputs.gates.values().any(has_met_outage)
-    }
-
-    /// Whether the pods with a sidecar have shown since the rollback that the change was not what
-    /// broke them.
-    fn was_innocent(&self) -> bool {
-        let inputs = self.case.inputs;
-        let is_victim = |pod: &&Pod| Victims::of(inputs).is_some_and(|victims| victims.has(pod));
-        let victims: Vec<_> = inputs.pods.followers().filter(is_victim).collect();
-        let reloads_again = |pod: &&Pod| {
-            let report = inputs.replicas.get(&pod.uid);
-            pod.health.start.running_since < Some(self.since)
-                && report.is_some_and(|report| report.reload.error.is_none())
-        };
-        let is_doubt_confirmed = match self.rejected.doubt {
-            Some(Doubt::BrokenBefore | Doubt::FailedOnOldFiles) => {
-                victims.is_empty() && self.successors().next().is_some()
-            }
-            Some(Doubt::OldFilesRefused) => {
-                !victims.is_empty() && victims.iter().all(reloads_again)
-            }
-            _ => false,
-        };
-        // A pod that stays down on its old files shows that the change was not the cause. The wait
-        // is shorter for an application that is told of new files, because it has no reason to be
-        // slow. It is also shorter for a single pod, which has no peers that could show an outage.
-        let patience = |victim: Exposure<'_>| {
-            if victim.pod.health.is_told || self.witnesses.len() == 1 {
-                Times::GRACE
-            } else {
-                Times::RECOVERY
-            }
-        };
-        is_doubt_confirmed
-            || self.most_victims(|victim| {
-                victim.has_crashed_anew() || has_stayed_down(victim, patience(victim))
-            })
-            || self.has_a_successor_struggled()
-    }
-
-    /// Whether a successor has struggled to start on the old files. A new pod of a release may have
-    /// started on the rejected files instead.
-    fn has_a_successor_struggled(&self) -> bool {
-        let had_other_files = |witness: &Exposure<'_>| {
-            let health = &witness.pod.health;
-            health.origin.is_none() && health.first_start.is_some_and(|at| at < witness.since)
-        };
-        self.witnesses.iter().any(|witness| {
-            witness.pod.health.created_at >= self.since
-                && !had_other_files(witness)
-                && self.has_struggled_to_start(witness.pod)
-        })
-    }
-
-    /// Whether a pod with a sidecar has needed clearly more time or more attempts than usual to
-    /// start on the old files. Such a pod has met the outage in place of the pod that was evicted.
-    fn has_struggled_to_start(&self, pod: &Pod) -> bool {
-        let health = &pod.health;
-        let Some(known) = proofs::starts(self.case.head, health.code.as_deref()).next() else {
-            return false;
-        };
-        let longest = known.start.seconds * 2 + Times::GRACE + health.probes.recovery;
-        health.crashes() > known.start.crashes
-            || health.start.ready.is_some_and(|ready| ready.took > longest)
-    }
-
-    /// Whether a pod that still has the rejected content has become ready again by itself.
-    fn has_recovered_with_it(&self) -> bool {
-        let hash = Some(&self.rejected.rollback.hash);
-        let mut all = self.case.inputs.pods.fixed();
-        all.any(|row| {
-            let exposure = Exposure {
-                pod: &row.pod,
-                since: 0,
-            };
-            let is_outage = |loss: &Incident| {
-                loss.until >= Some(self.since) && loss.exit.is_none() && exposure.is_overdue(loss)
-            };
-            let has_recovered = row.pod.ready && exposure.incidents().any(is_outage);
-            row.hash() == hash && has_recovered && row.pod.health.crashes() == 0
-        })
-    }
-
-    /// Whether all pods that were healthy before the change are healthy again, and so could judge
-    /// another try.
-    fn are_all_well(&self) -> bool {
-        let Case { head, inputs, .. } = self.case;
-        let unhealthy = head.rollout_state.health.unhealthy.as_ref();
-        let is_steady = |pod| Exposure { pod, since: 0 }.is_steady(Times::RECOVERY);
-        let counts =
-            |pod: &&Pod| !pod.terminating && unhealthy.is_none_or(|all| !all.has(&pod.uid));
-        let mut following = inputs.pods.followers().filter(counts);
-        let row = inputs.pods.staying_fixed().map(|row| &row.pod);
-        // A pod that has no node is normally ignored. But a missing member may be all that its
-        // peers can spare, and a try would end a second member. So members always count.
-        let mut placed = row.filter(|pod| pod.health.is_member || !Stage::of(pod).lacks_node());
-        !self.witnesses.is_empty()
-            && following.all(|pod| is_steady(pod) && !pods::is_unhealthy(pod))
-            && placed.all(|pod| is_steady(pod) || only_recycles(pod))
-    }
-
-    fn successors(&self) -> impl Iterator<Item = &'a Pod> {
-        let all = self.witnesses.iter().map(|witness| witness.pod);
-        all.filter(|pod| pod.health.created_at >= self.since)
-    }
-
-    /// Whether `holds` is true of most pods with a sidecar that had failed with the content.
-    fn most_victims(&self, holds: impl Fn(Exposure<'a>) -> bool) -> bool {
-        let inputs = self.case.inputs;
-        let earliest = self.rejected.rollback.at.as_second() - inputs.times.observation();
-        let had_failed = |witness: &&Exposure<'_>| {
-            let health = &witness.pod.health;
-            let mut incidents = health.incidents.iter();
-            health.created_at < self.since
-                && Victims::of(inputs).is_some_and(|all| all.has(witness.pod))
-                && incidents.any(|incident| (earliest..=witness.since).contains(&incident.from))
-        };
-        let failed: Vec<_> = self.witnesses.iter().filter(had_failed).collect();
-        failed.iter().filter(|victim| holds(***victim)).count() * 2 > failed.len()
-    }
-
-    /// Whether pods with a sidecar go on failing with their old files.
-    fn files_have_not_helped(&self) -> bool {
-        // The rejected content may have spoilt data that a pod keeps, so that the pod fails on any
-        // files. A ready successor shows that the old files work, and outweighs such a pod.
-        if self.successors().any(|pod| pod.ready) {
-            return false;
-        }
-        let fails_too = self
-            .successors()
-            .any(|pod| self.starts.failure(pod).is_some());
-        let have_recovered = self.most_victims(|victim| victim.is_steady(0));
-        let keep_crashing = self
-            .most_victims(|victim| victim.has_crashed_anew() && !victim.is_steady(Times::STRAY));
-        (fails_too && !have_recovered) || (keep_crashing && self.has_waited())
-    }
-}
-
-/// Whether a pod ends after its work, and nothing else has happened to it lately.
-fn only_recycles(pod: &Pod) -> bool {
-    let since = pod.health.listed_at - Times::RECOVERY;
-    matches!(Stage::of(pod), Stage::Ready | Stage::Resting)
-        && pod.health.ends().any(Incident::is_finish)
-        && Exposure { pod, since }.incidents().next().is_none()
-}
-
-/// Whether a pod was down for long on its old files, and has recovered without a restart. The old
-/// files were then not what cured the pod.
-fn has_stayed_down(victim: Exposure<'_>, seconds: i64) -> bool {
-    let health = &victim.pod.health;
-    let limit = victim.since + seconds + health.probes.recovery;
-    let mut incidents = health.incidents.iter();
-    health.start.running_since < Some(victim.since)
-        && incidents.any(|incident| incident.from <= victim.since && incident.until >= Some(limit))
+    let has_untried_secret = inputs.workload.is_some()
+        && next.change.kind == RejectedKind::Secrets
+        && next.change.excuses == 0;
+    let older = rejected::alternative(case.head)?;
+    let is_due = next.reason == ReturnReason::OldContentFails && is_recent && !has_untried_secret;
+    (is_due && case.context.log.contains_key(&older)).then_some(older)
 }

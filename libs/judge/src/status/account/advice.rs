@@ -1,8 +1,8 @@
 //! Words the next step for a config or a protected workload.
 
 use quorate_crds::{
-    ChangedSource, ContentStanding, DistributedConfig, RollbackCause, RolledBack, WorkloadAction,
-    WorkloadChange, WorkloadRef, head::Head, names,
+    ChangedSource, DistributedConfig, RollbackCause, RolledBack, WorkloadAction, WorkloadChange,
+    WorkloadRef, head::Head, names,
 };
 
 use crate::{
@@ -194,8 +194,8 @@ impl Advice {
     /// The advice for a change that was rolled back.
     pub fn after(head: &Head, rollback: &RolledBack) -> Self {
         let state = &head.rollout_state;
-        match state.rejected(&rollback.hash) {
-            Some(rejected) if rejected.standing == ContentStanding::Withdrawn => Self::FindOutage,
+        match state.rejection_of(rollback) {
+            Some(rejected) if rejected.is_withdrawn() => Self::FindOutage,
             _ => Self::for_cause(state.rollback_cause(rollback)),
         }
     }
@@ -392,7 +392,7 @@ pub(super) fn after_rollback(
     let (advice, retry) = (Advice::after(head, rollback), terms.command("retry"));
     let cause = state.rollback_cause(rollback);
     let mut sources = change.iter().flat_map(|change| &change.sources);
-    let rejected = state.rejected(&rollback.hash);
+    let rejected = state.rejection_of(rollback);
     let refuses_requests = rejected.is_some_and(|rejected| rejected.refuses_requests);
     let mut next = advice.next_step(&terms);
     match advice {
@@ -415,9 +415,7 @@ pub(super) fn after_rollback(
     if rejected.is_some_and(|rejected| rejected.logs.is_some()) && advice == Advice::Correct {
         next += &terms.if_lines_are_expected();
     }
-    if rejected.is_some_and(|rejected| {
-        rejected.retry_at.is_some() || rejected.standing == ContentStanding::Withdrawn
-    }) {
+    if rejected.is_some_and(|rejected| rejected.retry_at.is_some() || rejected.is_withdrawn()) {
         next += "; the change is also tried again by itself";
     }
     next
@@ -457,9 +455,9 @@ mod tests {
         ];
         for (cause, source, retry_at, start, end) in cases {
             let entry = json!({"revision": 2, "hash": "sha256:1", "reason": "why", "at": at});
-            let rejected = json!({"rollback": entry, "standing": "Final", "cause": cause, "retryAt": retry_at});
+            let rejected = json!({"rollback": entry, "cause": cause, "retryAt": retry_at});
             let mut head = Head::next(None, 3, Bundle::default(), at);
-            (head.rollout_state.health.rejected).push(from_value(rejected).unwrap());
+            (head.rollout_state.health.rejections).push(from_value(rejected).unwrap());
             let change = json!({"time": at, "outcome": "TakenBack", "sources": [{"name": source}]});
             let (change, entry) = (from_value(change).unwrap(), from_value(entry).unwrap());
             let next = after_rollback(&config, Some(&change), (&head, &entry));

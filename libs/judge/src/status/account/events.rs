@@ -6,7 +6,7 @@ use quorate_crds::{
     Account, ChangeOutcome, DistributedConfig, RolledBack, WorkloadState, head::Head,
 };
 
-use super::{Told, advice::after_rollback, history::revision_of, was_taken_back, with_next_step};
+use super::{Told, advice::after_rollback, was_taken_back, with_next_step};
 use crate::status::{events::Draft, rollbacks, shown_account};
 
 /// The event for a state that the status does not show yet. A warning is about the config, and is
@@ -73,19 +73,16 @@ pub fn taken_back(
     (head, rollback): (&Head, &RolledBack),
 ) -> (String, Option<String>) {
     let is_config = config.spec.workload.is_none();
-    let mut changes = account.into_iter().flat_map(Account::changes);
-    // A restart of a workload has the same revision as the change before it, and must not be named
-    // in place of that change. A restart has no sources, which tells the two apart.
-    let change = changes.find(|change| {
-        revision_of(change) == Some(rollback.revision) && (is_config || !change.sources.is_empty())
-    });
+    // A restart of a workload has no sources, and must not be named in place of a change.
+    let change = account.and_then(|account| account.change_of(rollback.revision));
+    let change = change.filter(|change| is_config || !change.sources.is_empty());
     let subject = match change {
         Some(change) => change.subject(),
         None if is_config => "a change".to_owned(),
         None => "a change of the ConfigMaps or Secrets".to_owned(),
     };
     let outcome = |cause| format!("{subject} {}: {cause}", was_taken_back(config, rollback));
-    let plain = rollbacks::without_output(config, rollbacks::cause(head, rollback));
+    let plain = rollbacks::without_output(config, head.rollout_state.rollback_cause(rollback));
     // The next step for a workload depends on its release, which only its status knows. So only a
     // config gets a next step here.
     let next = is_config.then(|| after_rollback(config, change, (head, rollback)));

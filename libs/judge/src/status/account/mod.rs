@@ -121,7 +121,7 @@ impl Builder<'_> {
 
     fn retry_at(&self) -> Option<Time> {
         let (head, rollback) = self.rollback?;
-        let due = head.rollout_state.rejected(&rollback.hash)?.retry_at?;
+        let due = head.rollout_state.rejection_of(rollback)?.retry_at?;
         let is_shown = self.reading.about == About::Rejected
             && (!self.is_config() || self.reading.state == State::TakenBack);
         let is_ahead = due > self.now && self.config.spec.pin.is_none();

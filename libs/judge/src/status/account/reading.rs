@@ -85,7 +85,7 @@ impl Reading {
 
     /// Completes a cause that ends with the reason of this rollback.
     pub fn after(self, config: &DistributedConfig, head: &Head, rollback: &RolledBack) -> Self {
-        let cause = rollbacks::cause(head, rollback);
+        let cause = head.rollout_state.rollback_cause(rollback);
         (self.and(rollbacks::next_try(head, rollback)))
             .quoting(rollbacks::without_output(config, cause))
     }

@@ -1,6 +1,6 @@
 //! What the logs of a protected workload do to its trial, and to a change that they have stopped.
 
-use quorate_crds::{RejectedSource, ReturnReason};
+use quorate_crds::{RejectedKind, ReturnReason};
 use quorate_logs::{Container, Gap, Harm, Outcome, Sign, Trouble};
 use serde_json::{from_value, json};
 
@@ -73,7 +73,7 @@ fn next_read(shop: &Shop) -> Option<u64> {
         candidate: &ObservedCandidate::Absent,
         log: &shop.log,
         is_archiving: false,
-        desired: &Ok(desired(bundle(shop.sources))),
+        desired: &Ok(shop.desired()),
         inputs: &shop.inputs(),
     });
     let progress = decision.progress?;
@@ -87,16 +87,17 @@ fn next_read(shop: &Shop) -> Option<u64> {
 fn stopped(source: &str) -> Shop {
     let mut shop = read(workers(&[OLD, OLD, CANARY]), flood()).step();
     let state = &mut shop.head.rollout_state;
-    let rollback = state.rolled_back.clone().unwrap();
-    let rejected = json!({"source": source, "digest": "d", "revision": 2, "since": rollback.at});
-    state.health.rejected_sources = vec![from_value::<RejectedSource>(rejected).unwrap()];
+    if source.starts_with("secret/") {
+        state.health.rejections[0].kind = RejectedKind::Secrets;
+    }
+    shop.parts = [source.to_owned()].into();
+    state.health.rejections[0].parts = shop.parts.clone();
     state.baking_since = None;
     shop.with(&[OLD, OLD]).step()
 }
 
 fn reason_of_return(shop: Shop) -> Option<ReturnReason> {
-    let returned = shop.step().head.rollout_state.health.returned;
-    returned.map(|returned| returned.reason)
+    reason_of_try(&shop.step().head)
 }
 
 #[test]
@@ -194,7 +195,7 @@ fn a_withheld_password_returns_when_the_old_pod_floods() {
 fn an_outage_does_not_use_up_the_tries_of_a_password() {
     let after_a_try = |seconds| {
         let mut shop = stopped("secret/web").after(seconds);
-        shop.head.rollout_state.health.rejected[0].excuses = 1;
+        shop.head.rollout_state.health.rejections[0].excuses = 1;
         reason_of_return(read_old(shop, Trouble::Lasts))
     };
     assert_eq!(after_a_try(30), None);
@@ -207,7 +208,7 @@ fn a_flood_that_outlasts_the_rollback_was_an_outage() {
         let flooding = read_old(stopped("configmap/web").after(seconds), Trouble::Lasts);
         reason_of_return(read_old(flooding.after(80), Trouble::Quiet))
     };
-    assert_eq!(flooding_after(25), Some(ReturnReason::GateRecovered));
+    assert_eq!(flooding_after(25), Some(ReturnReason::OutageOver));
     assert_eq!(flooding_after(600), None);
     let quiet = read_old(stopped("configmap/web").after(25), Trouble::Quiet);
     assert_eq!(reason_of_return(quiet.after(80)), None);
@@ -217,11 +218,14 @@ fn a_flood_that_outlasts_the_rollback_was_an_outage() {
 fn a_refusal_returns_only_if_old_files_give_each_line() {
     let given = |lines: &[&str]| {
         let mut shop = read_old(stopped("configmap/web").after(25), Trouble::Quiet);
-        let verdict = shop.head.rollout_state.health.rejected[0].logs.as_mut();
+        let verdict = shop.head.rollout_state.health.rejections[0].logs.as_mut();
         verdict.unwrap().lines = ["aaaa".into(), "bbbb".into()].into();
         shop.logs.old.as_mut().unwrap().lines = lines.iter().map(|line| (*line).into()).collect();
-        let health = shop.step().head.rollout_state.health;
-        (health.usual_lines.len(), health.returned.is_some())
+        let head = shop.step().head;
+        (
+            head.rollout_state.health.usual_lines.len(),
+            reason_of_try(&head).is_some(),
+        )
     };
     assert_eq!(given(&["cccc"]), (0, false));
     assert_eq!(given(&["aaaa"]), (1, false));

@@ -196,37 +196,15 @@ fn workloads_differ_in_a_secret_only_by_a_key_that_both_use() {
 }
 
 #[test]
-fn a_client_tries_again_when_its_server_has_the_password() {
-    let content = |shop: Shop, since| {
-        let mut shop = rolled_back(shop, FailedStarts(2)).with(&[("old", Down(5))]);
-        shop.log.get_mut(&2).unwrap().time = Timestamp::from_second(shop::PUBLISHED).unwrap();
-        shop.facts.peer_has_secret_since = since;
-        shop.step().content()
-    };
-    let (client, later) = (|| Shop::new(Surge, 1), Some(shop::PUBLISHED + 5));
-    assert_eq!(content(client(), later), "new");
-    assert_eq!(content(client(), None), "old");
-    assert_eq!(content(client(), Some(shop::PUBLISHED - 5)), "old");
-    assert_eq!(content(client().aborted(), later), "old");
-}
-
-#[test]
 fn a_second_try_waits_briefly_for_the_failed_pod_of_the_first_to_end() {
-    let by_a_person: fn(&mut Shop) = |shop| shop.control.retry = Some(2);
-    let after_its_server: fn(&mut Shop) = |shop| {
-        shop.log.get_mut(&2).unwrap().time = Timestamp::from_second(shop::PUBLISHED).unwrap();
-        shop.facts.peer_has_secret_since = Some(shop::PUBLISHED + 5);
+    let waits = |seconds, pods: &[_]| {
+        let shop = rolled_back(Shop::new(Surge, 1), FailedStarts(2));
+        let mut shop = shop.after(seconds).with(pods);
+        shop.control.retry = Some(2);
+        matches!(shop.action(), Action::Block(_))
     };
-    for ask in [by_a_person, after_its_server] {
-        let waits = |seconds, pods: &[_]| {
-            let shop = rolled_back(Shop::new(Surge, 1), FailedStarts(2));
-            let mut shop = shop.after(seconds).with(pods);
-            ask(&mut shop);
-            matches!(shop.action(), Action::Block(_))
-        };
-        let with_failed_pod = [OLD, ("new", FailedStarts(2))];
-        assert!(waits(1, &with_failed_pod));
-        assert!(!waits(1, &[OLD]));
-        assert!(!waits(10, &with_failed_pod));
-    }
+    let with_failed_pod = [OLD, ("new", FailedStarts(2))];
+    assert!(waits(1, &with_failed_pod));
+    assert!(!waits(1, &[OLD]));
+    assert!(!waits(10, &with_failed_pod));
 }

@@ -58,9 +58,13 @@ pub struct Shop {
     /// `old:refused` also say what admission has made of it, and `old:earlier` has an earlier pod
     /// spec.
     pub pods: Vec<(&'static str, Doing)>,
+    /// The files of a content that has more than its name.
+    pub contents: BTreeMap<&'static str, Bundle>,
     pub control: quorate_crds::RolloutControl,
     /// The content of the sources.
     pub sources: &'static str,
+    /// Its new parts, if they matter.
+    pub parts: quorate_crds::PartSet,
     pub now: i64,
     pub has_waiting_tool: bool,
     pub pods_have_earlier_code: bool,
@@ -123,8 +127,10 @@ impl Shop {
                 shown: None,
             },
             pods: Vec::new(),
+            contents: BTreeMap::new(),
             control: quorate_crds::RolloutControl::default(),
             sources: "new",
+            parts: BTreeSet::new(),
             now: PUBLISHED + 100,
             has_waiting_tool: false,
             pods_have_earlier_code: false,
@@ -302,7 +308,9 @@ impl Shop {
                     .filter(|_| admitted == "rotated")
                     .map(|rotation| rotation.at);
             }
-            let hash = bundle(content).hash();
+            let hash = (self.contents.get(content).cloned())
+                .unwrap_or_else(|| bundle(content))
+                .hash();
             let is_current = hash == self.head.hash;
             PodRow::new(
                 Pod {
@@ -357,9 +365,21 @@ impl Shop {
         }
     }
 
+    pub fn desired(&self) -> Desired {
+        let split = facts::Split {
+            written: self.parts.clone(),
+            ..Default::default()
+        };
+        Desired {
+            split: split.into(),
+            parts: self.parts.clone(),
+            ..desired(bundle(self.sources))
+        }
+    }
+
     /// The next action.
     pub fn action(&self) -> Action {
-        self.action_for(&Ok(desired(bundle(self.sources))), &self.inputs())
+        self.action_for(&Ok(self.desired()), &self.inputs())
     }
 
     pub fn action_for(
@@ -387,28 +407,35 @@ impl Shop {
                 Action::Restore { .. } => Some(head(1, "old", None)),
                 _ => None,
             };
-            let next = NextHead {
-                is_lost: false,
-                spec: &self.spec,
-                before: Some(&self.head),
-                log: &self.log,
-                highest: self.head.revision,
-                inputs: &self.inputs(),
-            };
-            let Some(next) = next.after(&action, source) else {
-                break;
-            };
-            let is_published = next.revision != self.head.revision;
-            self.head = next;
-            if is_published {
-                let mut entry = log(&[0]).remove(&0).unwrap();
-                entry.hash.clone_from(&self.head.hash);
-                (entry.time, entry.restored) = (self.head.decided_at, self.head.restored);
-                self.log.insert(self.head.revision, entry);
+            let revision = self.head.revision;
+            if !self.apply(&action, source) || self.head.revision != revision {
                 break;
             }
         }
         self
+    }
+
+    /// Whether the action has written the head. A restore needs its `source`.
+    pub fn apply(&mut self, action: &Action, source: Option<Head>) -> bool {
+        let next = NextHead {
+            is_lost: false,
+            spec: &self.spec,
+            before: Some(&self.head),
+            log: &self.log,
+            highest: self.head.revision,
+            inputs: &self.inputs(),
+        };
+        let Some(next) = next.after(action, source) else {
+            return false;
+        };
+        if next.revision != self.head.revision {
+            let mut entry = log(&[0]).remove(&0).unwrap();
+            entry.hash.clone_from(&next.hash);
+            (entry.time, entry.restored) = (next.decided_at, next.restored);
+            self.log.insert(next.revision, entry);
+        }
+        self.head = next;
+        true
     }
 
     pub fn content(&self) -> &'static str {

@@ -183,7 +183,7 @@ impl<'a> Changes<'a> {
         let proposed = proposed.and_then(|active| self.position(active.proposal.revision));
         let rejected = facts
             .rollback()
-            .and_then(|last| self.position(last.revision));
+            .and_then(|last| WorkloadChange::position_of(&self.all, last.revision));
         let subject = match reading.about {
             About::Lacking => Some(0),
             About::Tried if facts.is_baking() => published,
@@ -299,7 +299,8 @@ pub fn with_rollback(
     inputs: &RolloutInputs,
 ) -> Option<Account> {
     let mut history = account.changes().to_vec();
-    let own = (history.iter_mut()).find(|change| revision_of(change) == Some(rollback.revision));
+    let index = WorkloadChange::position_of(&history, rollback.revision)?;
+    let own = history.get_mut(index);
     take_back(
         own.filter(|own| own.outcome != Outcome::TakenBack)?,
         rollback,

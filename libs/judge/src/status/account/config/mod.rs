@@ -36,13 +36,15 @@ use crate::{
         facts::{Progress, RolloutInputs, rollout_of, words::name_list},
         pods::Victims,
         rollout::passed,
-        verdict::good,
+        verdict::{fallback, good, offers},
     },
     observed::{Family, HeadSnapshot, SourceSnapshot},
     status::{
-        ConditionSet, DeliveryInputs, Findings, Independence, count, grounds,
+        ConditionSet, DeliveryInputs, Findings, Independence,
+        conditions::stalled,
+        count, grounds,
         health::{self, Troubles},
-        pod_specs, truncated,
+        pod_specs, rollbacks, truncated,
     },
 };
 
@@ -174,9 +176,14 @@ impl Facts<'_> {
             uses: uses::files(self, &reading, &readers),
             ..builder.begin(subject)
         };
-        builder
+        let mut told = builder
             .finish_with_pods(account, self.head(), &self.wait(&reading, &readers))
-            .with_stall(&self.config.spec, self.has_untried_change())
+            .with_stall(&self.config.spec, self.has_untried_change());
+        if self.offered_rollback().is_some() && told.conditions.reason == Reason::RolloutProgressing
+        {
+            told.conditions = stalled(Reason::RolledBack, told.conditions.message);
+        }
+        told
     }
 
     /// Whether what was written is neither published, nor a candidate, nor rolled back.
@@ -189,19 +196,11 @@ impl Facts<'_> {
         !self.is_published() && !is_proposed && !is_rejected && !written.is_unknown()
     }
 
-    /// Says so if a later change waits for the correction of an undone edit.
-    fn behind_undo(&self, changes: &[WorkloadChange]) -> Option<String> {
-        let undone = self.head()?.rollout_state.health.undone_edit.as_ref()?;
-        let is_other = |name: &String| !undone.sources.contains_key(name);
-        let mut names = changes.first()?.sources.iter().map(|source| &source.name);
-        let has_other_change = names.any(|name| is_other(name) && !name.starts_with("secret/"));
-        has_other_change.then(|| {
-            format!(
-                "later edits wait until the undone change in {} is corrected, or until {}",
-                name_list(undone.sources.keys().map(String::as_str)),
-                self.command("retry")
-            )
-        })
+    /// The rollback of a change that one pod tries again after a pause. Its deploy stays failed
+    /// until the change is published.
+    fn offered_rollback(&self) -> Option<&RolledBack> {
+        let hash = &self.snapshot.active_rollout()?.proposal.hash;
+        Some(&offers::running(self.head()?, hash)?.rollback)
     }
 
     /// What the state waits for, if it is a wait.
@@ -360,6 +359,18 @@ impl Facts<'_> {
         })
     }
 
+    /// Names the pods that have the current files, but needed older ones in order to start.
+    fn reloaded_pods(&self) -> Option<String> {
+        let pods = fallback::reloaded(self.head()?, self.inputs);
+        let names = name_list(pods.map(|pod| pod.name.as_str()));
+        (!names.is_empty()).then(|| {
+            format!(
+                "these pods could not start on the current files, and have got them after a start \
+                 on older ones: {names}"
+            )
+        })
+    }
+
     /// Gives the command for the pods that a rollback has not healed. The operator may lack the
     /// right to evict them, and a disruption budget may forbid it.
     fn deletion_of_victims(&self) -> Option<String> {
@@ -427,7 +438,8 @@ impl Facts<'_> {
             refused_pods::note(self.config, self.inputs, reading),
             readers.strangers(),
             secrets::waiting(self, reading, changes.first()),
-            self.behind_undo(changes),
+            (self.head()).and_then(|head| rollbacks::undone_values(head, &self.command("retry"))),
+            self.reloaded_pods(),
             uses::awaited(self),
             users::trial(self, reading.state == State::Failing),
         ];

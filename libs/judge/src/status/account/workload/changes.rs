@@ -25,8 +25,8 @@ use crate::{
         account::{
             About, Advice, Reading,
             history::{
-                MAX_CHANGES, MAX_NAMES, conclude, explain_untried, note_change_cause, revision_of,
-                roll_back, waiting,
+                MAX_CHANGES, MAX_NAMES, conclude, explain_untried, note_change_cause, roll_back,
+                waiting,
             },
         },
         whole_seconds,
@@ -52,7 +52,7 @@ impl<'a> Changes<'a> {
         // rollbacks are applied to the list.
         let earlier = state
             .health
-            .rejected
+            .rejections
             .iter()
             .map(|rejected| &rejected.rollback);
         for rollback in earlier.chain(&state.rolled_back) {
@@ -122,10 +122,7 @@ impl<'a> Changes<'a> {
     /// The position of the change that was rolled back. A restart has the same revision as the
     /// change before it, so a change with sources is preferred.
     fn of_rollback(&self, rollback: &RolledBack) -> Option<usize> {
-        let all = self.changes.iter().enumerate();
-        let own = all.filter(|(_, change)| revision_of(change) == Some(rollback.revision));
-        own.min_by_key(|(_, change)| change.sources.is_empty())
-            .map(|(index, _)| index)
+        WorkloadChange::position_of(&self.changes, rollback.revision)
     }
 
     /// The position of a stopped change of these sources, unless they were written since.

@@ -106,7 +106,12 @@ impl Facts<'_> {
             now: self.inputs.now,
         };
         let account = Account {
-            serving: pods::serving(&pods, self.workload.state.desired, &reading),
+            serving: pods::serving(
+                &pods,
+                self.workload.state.desired,
+                &reading,
+                pods::has_later_change(self, &reading),
+            ),
             next: release::next_step(self, &reading, subject),
             way_back: (release::brought_template(self, subject) && !is_return)
                 .then(|| release::way_back(self, subject)),
@@ -117,7 +122,7 @@ impl Facts<'_> {
             bake: (state == WorkloadState::Trying).then(|| self.bake()),
             desired: count(self.workload.state.desired),
             pods,
-            notes: notes::of(self, &reading, subject),
+            notes: notes::of(self, &reading, (subject, history.first())),
             actions: release::actions(self, &reading, subject),
             pin: self.pin(),
             lacking_secrets: self
@@ -293,6 +298,6 @@ pub(super) fn count_pods(account: &mut Account, inputs: &RolloutInputs, reading:
     account.pods = pods::groups(inputs, |_| PodVersion::New);
     if let Some(workload) = &inputs.workload {
         account.desired = count(workload.state.desired);
-        account.serving = pods::serving(&account.pods, workload.state.desired, reading);
+        account.serving = pods::serving(&account.pods, workload.state.desired, reading, false);
     }
 }

@@ -10,7 +10,10 @@ use crate::{
     decide::facts::{PodRow, words::name_list},
     status::{
         LackingSource,
-        account::{About, MAX_TEXT_BYTES, Reading, refused_pods},
+        account::{
+            About, MAX_TEXT_BYTES, Reading, advice::Terms, history::revision_of, refused_pods,
+        },
+        rollbacks,
         sources::differing_secrets,
         truncated,
     },
@@ -22,7 +25,7 @@ const MAX_NOTES: usize = 8;
 pub(super) fn of(
     facts: &Facts<'_>,
     reading: &Reading,
-    change: Option<&WorkloadChange>,
+    (change, newest): (Option<&WorkloadChange>, Option<&WorkloadChange>),
 ) -> Vec<String> {
     let is_subject = |lacking: &&LackingSource| {
         let mut sources = change.iter().flat_map(|change| &change.sources);
@@ -52,6 +55,8 @@ pub(super) fn of(
     let is_about_content = change.is_none_or(|change| !change.sources.is_empty());
     let single = [
         crate::status::returns::note(facts.head).filter(|_| is_about_content),
+        newest.and_then(|newest| later_change(facts, reading, newest)),
+        rollbacks::undone_values(facts.head, &Terms::of(facts.config, None).command("retry")),
         refused_pods::note(facts.config, facts.inputs, reading),
         without_rotated_secrets(facts),
         is_unattended_safe.then(|| {
@@ -72,6 +77,20 @@ pub(super) fn of(
     (all.take(MAX_NOTES)
         .map(|note| truncated(&note, MAX_TEXT_BYTES)))
     .collect()
+}
+
+/// Says how far a change has got that came after the one which the state is about.
+fn later_change(facts: &Facts<'_>, reading: &Reading, newest: &WorkloadChange) -> Option<String> {
+    let is_published = revision_of(newest) == Some(facts.head.revision);
+    let reached = (facts.inputs.pods.staying_fixed()).filter(|row| row.has(facts.head));
+    (is_published && pods::has_later_change(facts, reading)).then(|| {
+        format!(
+            "{} came later, and has reached {} of {} pods",
+            newest.subject(),
+            reached.filter(|row| row.pod.ready).count(),
+            facts.workload.state.desired
+        )
+    })
 }
 
 fn without_rotated_secrets(facts: &Facts<'_>) -> Option<String> {

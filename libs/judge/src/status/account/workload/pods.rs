@@ -59,6 +59,15 @@ pub(super) fn has_change(facts: &Facts<'_>, reading: &Reading, row: &PodRow) -> 
     }
 }
 
+/// Whether the state is about a rejected change, and a change of other sources has passed it.
+pub(super) fn has_later_change(facts: &Facts<'_>, reading: &Reading) -> bool {
+    let head = facts.head;
+    let mut last = head.rollout_state.rolled_back.iter();
+    reading.about == About::Rejected
+        && head.restored.is_none()
+        && last.any(|last| last.revision < head.revision)
+}
+
 /// Groups the pods of a workload that stay.
 pub(super) fn groups(
     inputs: &RolloutInputs,
@@ -81,7 +90,12 @@ pub(super) fn groups(
 }
 
 /// Counts the ready pods: `3 of 3 pods are serving, all on the old version`.
-pub(super) fn serving(groups: &[PodGroup], desired: usize, reading: &Reading) -> String {
+pub(super) fn serving(
+    groups: &[PodGroup],
+    desired: usize,
+    reading: &Reading,
+    has_later_change: bool,
+) -> String {
     let ready = |version| {
         let own = groups
             .iter()
@@ -110,6 +124,7 @@ pub(super) fn serving(groups: &[PodGroup], desired: usize, reading: &Reading) ->
     let versions = match (old, new) {
         (0, _) if is_uniform => String::new(),
         (0, _) => format!(", {all}on the new version"),
+        (_, 0) if has_later_change => format!(", {all}without that change"),
         (_, 0) => format!(", {all}on the old version"),
         _ => format!(", {old} old and {new} new"),
     };

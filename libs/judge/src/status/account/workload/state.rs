@@ -14,6 +14,7 @@ use crate::{
         facts::{Kept, PodRow, Stay, Times, proofs, words::name_list},
         pods::Row,
         sources::Hold,
+        verdict::returns,
     },
     observed::health::Awaited,
     status::{
@@ -52,6 +53,12 @@ pub(super) fn read(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Readi
             let has_reports = !facts.inputs.replicas.is_empty();
             Reading::new(State::Failing, About::Current, &cause, Advice::Correct)
                 .quoting(has_reports.then(|| "it has failed".to_owned()))
+        }
+        (Reason::RolledBack, _)
+            if returns::has_unproven_successor(facts.head, facts.inputs)
+                && pods::most_fail_with_published_content(facts) =>
+        {
+            unwell(facts, current)
         }
         (Reason::RolledBack, _) if let Some(rollback) = rollback => taken_back(facts, rollback),
         // The restored content may get a trial of its own. That trial is nobody's change, so the

@@ -226,7 +226,7 @@ pub fn outage_of_one_pod(stage: &mut Stage<'_>) -> Outcome {
             stage.hash()? != before,
             "an outage of {seconds} s has lost the change"
         );
-        stage.shows("OldFilesDidNotHelp")?;
+        stage.shows("OutageOver")?;
         stage.pass(130);
     }
     Ok(())
@@ -399,4 +399,28 @@ pub fn edit_beside_a_password(stage: &mut Stage<'_>) -> Outcome {
         status(stage.world)
     );
     stage.keeps_serving(200, stage.replicas.get())
+}
+
+/// An edit takes a rejected password along, and fails with it. When a pause has brought that
+/// password to the pods, the edit gets a try of its own, and the bad edit of the control no more
+/// than that.
+pub fn edit_after_an_early_password(stage: &mut Stage<'_>) -> Outcome {
+    stage.begin_with(3, &one_line());
+    let (old, new) = stage.rotate_early(Login::InProbe);
+    await_phase(stage.world, 60, "RolledBack")?;
+    stage.pass(15);
+    let quality = if stage.is_control { "unready" } else { "fine" };
+    config::edit(stage.world, quality);
+    stage.pass(45);
+    Database::accept(&[&old, &new], Login::InProbe);
+    stage.pass(700);
+    let published = values(config::head(stage.world)?);
+    let quality = if stage.is_control { "good" } else { quality };
+    require!(
+        published["password"] == new && published["quality"] == quality,
+        "{}",
+        status(stage.world)
+    );
+    require!(stage.candidates() == 4, "{} candidates", stage.candidates());
+    Ok(())
 }
