@@ -1,8 +1,14 @@
 //! What a command that follows a config waits for.
 
-use quorate_crds::{ConfigUsers, DistributedConfig, Phase, RestartState, RestartStatus};
+use quorate_crds::{
+    ConfigUsers, DistributedConfig, DistributedConfigStatus, Phase, RestartState, RestartStatus,
+    WorkloadState,
+};
 
-use crate::{exit::Exit, outcome::ConfigOutcome};
+use crate::{
+    exit::Exit,
+    outcome::{ConfigOutcome, fails_applications},
+};
 
 /// The event that ends the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,6 +19,11 @@ pub enum Goal {
     Delivered,
     /// The same, and then for all configs that read its files.
     Shared,
+    /// A revision that was promoted has reached all pods, whatever has become of other changes.
+    Promoted {
+        /// That revision.
+        revision: i64,
+    },
     /// The rollout of a revision is aborted.
     Aborted {
         /// The revision of the candidate.
@@ -37,6 +48,9 @@ impl Goal {
     /// commands exit by whether they have had their effect, which may be a rollback.
     #[must_use]
     pub fn outcome(self, config: &DistributedConfig) -> ConfigOutcome {
+        if let Some(status) = self.beside_rollback(config) {
+            return outcome_of_published(config, status);
+        }
         let own = match rollout_outcome(config) {
             ConfigOutcome::Ready => ConfigOutcome::after_restarts(config),
             other => other,
@@ -46,6 +60,24 @@ impl Goal {
             Some(users) if users.waiting > 0 => ConfigOutcome::InProgress,
             _ => own,
         }
+    }
+
+    /// The status, if the promoted revision is published while another change stays rolled back.
+    #[must_use]
+    pub fn beside_rollback(self, config: &DistributedConfig) -> Option<&DistributedConfigStatus> {
+        let Self::Promoted { revision } = self else {
+            return None;
+        };
+        config.status.as_ref().filter(|status| {
+            let mut conditions = status.conditions.iter();
+            let is_rollback = conditions.any(|of| of.type_ == "Ready" && of.reason == "RolledBack");
+            let mut accounts = status.account.iter();
+            let is_failing = accounts.any(|account| account.state == WorkloadState::Failing);
+            is_rollback
+                && !is_failing
+                && status.revision == Some(revision)
+                && status.rolled_back < Some(revision)
+        })
     }
 
     /// The exit code, if the goal is reached. Uses only the status: other objects are read at other
@@ -61,16 +93,12 @@ impl Goal {
                 finished.filter(|_| config.spec.suspend)
             }
             Self::Undone { .. } if status.phase == Some(Phase::RolledBack) => {
-                let is_going_on = |restart: &RestartStatus| {
-                    matches!(
-                        restart.state,
-                        RestartState::Pending | RestartState::Restarting
-                    )
-                };
                 (!status.restarts.iter().any(is_going_on)).then_some(Exit::Ok)
             }
             Self::Finished | Self::Undone { .. } => finished,
-            Self::Delivered | Self::Shared => self.outcome(config).final_exit(),
+            Self::Delivered | Self::Shared | Self::Promoted { .. } => {
+                self.outcome(config).final_exit()
+            }
             Self::Aborted { revision } if candidate == Some(revision) => None,
             Self::Aborted { revision } if baking == Some(revision) => finished,
             // The revision after it has restored earlier content.
@@ -110,6 +138,44 @@ impl Goal {
     }
 }
 
+const fn is_going_on(restart: &RestartStatus) -> bool {
+    matches!(
+        restart.state,
+        RestartState::Pending | RestartState::Restarting
+    )
+}
+
+/// Whether the published revision has reached all pods, and they work with it.
+fn outcome_of_published(
+    config: &DistributedConfig,
+    status: &DistributedConfigStatus,
+) -> ConfigOutcome {
+    let is_behind = |restart: &RestartStatus| {
+        let is_done = matches!(
+            restart.state,
+            RestartState::Unchanged | RestartState::Restarted
+        );
+        is_going_on(restart) || (is_done && Some(restart.revision) < status.revision)
+    };
+    let is_stuck = |restart: &RestartStatus| {
+        use RestartState::{Failed, Held, Paused};
+        matches!(restart.state, Failed | Held | Paused)
+    };
+    let is_on_its_way = crate::pending::has_command(config)
+        || status.baking_since.is_some()
+        || status.pods.as_ref().is_some_and(|pods| pods.pending > 0)
+        || status.restarts.iter().any(is_behind);
+    if is_on_its_way {
+        ConfigOutcome::InProgress
+    } else if status.restarts.iter().any(is_stuck)
+        || status.conditions.iter().any(fails_applications)
+    {
+        ConfigOutcome::Failed
+    } else {
+        ConfigOutcome::Ready
+    }
+}
+
 /// The outcome of the last change or command, without what the applications make of it.
 fn rollout_outcome(config: &DistributedConfig) -> ConfigOutcome {
     let pods = config
@@ -132,6 +198,6 @@ pub(crate) fn users(config: &DistributedConfig) -> Option<&ConfigUsers> {
 
 /// The published revision, while it bakes.
 #[must_use]
-pub fn baking_revision(status: &quorate_crds::DistributedConfigStatus) -> Option<i64> {
+pub fn baking_revision(status: &DistributedConfigStatus) -> Option<i64> {
     status.baking_since.as_ref().and(status.revision)
 }

@@ -15,6 +15,12 @@ impl Subject {
         change.map_or_else(|| "the change".to_owned(), WorkloadChange::subject)
     }
 
+    /// The change that the pods have or are getting. The state may be about another, which was
+    /// rolled back or reverted.
+    pub fn published_change(&self) -> Option<&WorkloadChange> {
+        self.account.change_of(self.revision?)
+    }
+
     /// The effect of a command, as a clause.
     pub fn effect(&self, action: Action) -> String {
         let subject = self.subject();
@@ -27,6 +33,9 @@ impl Subject {
                 format!("{subject} skips its trial, but reaches the pods only when you {next}")
             }
             (Action::Promote, _) => {
+                let subject = self
+                    .published_change()
+                    .map_or(subject, WorkloadChange::subject);
                 format!("{subject} goes to all pods without the rest of its trial")
             }
             (Action::Allow, _) => format!("{subject} is allowed, and is tried as usual"),
@@ -39,12 +48,15 @@ impl Subject {
             (Action::Halt, None) => format!("{subject} is halted"),
             (Action::Undo, _) => {
                 let mut changes = self.account.history.iter();
-                let last = changes.find(|change| !change.sources.is_empty() && change.to.is_some());
+                let last = (self
+                    .published_change()
+                    .filter(|change| !change.sources.is_empty()))
+                .or_else(|| changes.find(|of| !of.sources.is_empty() && of.to.is_some()));
                 let sources = last.iter().flat_map(|change| &change.sources);
                 let sources: Vec<_> = sources.map(ToString::to_string).collect();
                 let sources = Some(sources.join(", ")).filter(|names| !names.is_empty());
                 format!(
-                    "the last change of {} is rolled back, and the next one is tried as usual; {} brings it back",
+                    "the last change of {} is rolled back, and its correction is tried as usual; {} brings it back",
                     sources.as_deref().unwrap_or("the ConfigMaps and Secrets"),
                     self.command("retry")
                 )

@@ -146,6 +146,12 @@ pub(super) fn line(screen: &Screen, status: &StatusView) -> String {
         return format!("Progressing: {awaited}.");
     }
     let account = &screen.subject.account;
+    if let Some(promoted) = &screen.promoted {
+        return format!(
+            "{}: {promoted}.",
+            status.outcome.word(WorkloadState::Stable)
+        );
+    }
     let word = status.outcome.word(account.state);
     let message = match (&status.subject, status.message.trim_end_matches('.')) {
         _ if let Some(users) = screen.lagging_users => users.to_owned(),
@@ -203,6 +209,7 @@ fn remark(screen: &Screen, exit: Option<Exit>, printer: Printer) -> Option<Strin
             subject.command("status")
         )),
         Exit::Failed => Some(format!("{title}: {}", status.message)),
+        _ if screen.promoted.is_some() => Some(format!("note: {title}: {}", status.message)),
         _ => (account.state == WorkloadState::Held
             || account.pin.is_some() && account.state.needs_person())
         .then(|| format!("warning: {title}: {}", status.message)),

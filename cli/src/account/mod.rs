@@ -42,6 +42,8 @@ pub struct Subject {
     pub name: String,
     /// The workload that it protects.
     pub workload: Option<WorkloadRef>,
+    /// The published revision.
+    pub revision: Option<i64>,
     pub account: Account,
 }
 
@@ -99,6 +101,7 @@ impl Subject {
                 .workload
                 .as_ref()
                 .map(ProtectedWorkload::reference),
+            revision: config.status.as_ref().and_then(|status| status.revision),
             account,
         }
     }

@@ -39,6 +39,8 @@ pub struct Screen {
     pub awaited: Option<String>,
     /// What to say in place of the config's own state, if its users decide the outcome.
     pub lagging_users: Option<&'static str>,
+    /// The same if a promoted change decides it, while another change stays rolled back.
+    pub promoted: Option<String>,
     /// What is valid, but probably not meant.
     pub warnings: Vec<String>,
     /// The sources that pods read directly, each with the reason.
@@ -61,6 +63,7 @@ impl Screen {
             evidence: Evidence::default(),
             awaited: None,
             lagging_users: None,
+            promoted: None,
             live_sources: (live.map(|(source, why)| format!("{source} is not protected: {why}")))
                 .collect(),
         }
@@ -79,6 +82,18 @@ impl Screen {
             }
             _ => None,
         };
+        let published = goal
+            .beside_rollback(config)
+            .and_then(|status| status.revision);
+        screen.promoted = published.and_then(|revision| {
+            let change = screen.subject.account.change_of(revision);
+            let subject = change.map_or_else(|| "the change".to_owned(), WorkloadChange::subject);
+            match screen.status.outcome {
+                ConfigOutcome::Ready => Some(format!("{subject} has reached all pods")),
+                ConfigOutcome::InProgress => Some(format!("{subject} is on its way to all pods")),
+                ConfigOutcome::Failed => None,
+            }
+        });
         screen
     }
 
@@ -100,6 +115,10 @@ impl Screen {
                     Tone::Busy,
                     parts,
                 )
+            }
+            None if let Some(promoted) = &self.promoted => {
+                let note = Part::prose("Note", [self.status.message.clone()]);
+                (format!("{promoted}."), self.status.tone(), vec![note])
             }
             None if let Some(users) = self.lagging_users => (
                 format!("{users}. {}", sentence(&account.serving)),

@@ -3,7 +3,8 @@
 
 use kube::ResourceExt;
 use quorate_crds::{
-    ChangeOutcome, DistributedConfig, HistoryEntry, Phase, WorkloadAction, names, undo,
+    ChangeOutcome, DistributedConfig, HistoryEntry, Phase, WorkloadAction, WorkloadChange, names,
+    undo,
 };
 use serde_json::json;
 
@@ -286,10 +287,13 @@ pub(super) fn undo_intent(seen: &DistributedConfig) -> Result<Intent> {
     let value = format!(
         "{}/{}",
         status.revision.unwrap_or_default(),
-        status.hash.unwrap_or_default()
+        status.hash.as_deref().unwrap_or_default()
     );
+    let change = (status.account.as_ref().zip(status.revision))
+        .and_then(|(account, revision)| account.change_of(revision));
+    let subject = change.map_or_else(|| "the last change".to_owned(), WorkloadChange::subject);
     let effect = format!(
-        "the last change is rolled back, and its correction is tried as usual; `kubectl quorate retry {} -n {}` brings it back",
+        "{subject} is rolled back, and its correction is tried as usual; `kubectl quorate retry {} -n {}` brings it back",
         seen.name_any(),
         seen.namespace().unwrap_or_default()
     );

@@ -82,11 +82,18 @@ async fn control_candidate(
     follow: FollowArgs,
 ) -> Result {
     let ConfigTarget { cluster, name, .. } = target;
-    let intent = control_intent(&cluster.config(name).await?, action)?;
+    let mut seen = cluster.config(name).await?;
+    // An urgent fix is promoted right after it was written, perhaps before the operator has seen
+    // it.
+    if action != ControlAction::Abort && Subject::of(&seen).is_some() {
+        (seen, _) = account::freshness::settled(cluster, seen).await?;
+    }
+    let intent = control_intent(&seen, action)?;
     let (_, change) = intent.apply(cluster, name).await?;
     let goal = match (action, change.revision) {
         (ControlAction::Abort, Some(revision)) => Goal::Aborted { revision },
-        _ => Goal::Finished,
+        (_, Some(revision)) => Goal::Promoted { revision },
+        (_, None) => Goal::Finished,
     };
     report(target, change, goal, follow).await
 }

@@ -311,6 +311,30 @@ mod tests {
     }
 
     #[test]
+    fn a_promoted_change_is_followed_past_the_rollback_of_another() {
+        let reached = |rejected, restart: &str, done| {
+            let mut config = rolled_back(rejected);
+            let status = config.status.as_mut().unwrap();
+            let restart = serde_json::json!({
+                "workload": {"kind": "Deployment", "name": "web"}, "uid": "", "state": restart,
+                "since": "2027-01-01T00:00:00.000000Z", "revision": done, "hash": "",
+            });
+            status.restarts = vec![serde_json::from_value(restart).unwrap()];
+            (status.revision, status.conditions[0].reason) = (Some(5), "RolledBack".into());
+            Goal::Promoted { revision: 5 }.reached(&config)
+        };
+        assert_eq!(reached(2, "Restarted", 3), None);
+        assert_eq!(reached(2, "Restarting", 3), None);
+        assert_eq!(reached(2, "Restarted", 5), Some(Exit::Ok));
+        assert_eq!(reached(2, "Failed", 3), Some(Exit::Failed));
+        assert_eq!(
+            reached(6, "Restarted", 5),
+            Some(Exit::Failed),
+            "a later change has failed"
+        );
+    }
+
+    #[test]
     fn a_retry_does_not_end_with_the_old_rejection() {
         let retried = Goal::Retried {
             rolled_back: 4,
