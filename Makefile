@@ -279,7 +279,7 @@ hygiene: build-faults ## runs the events of two hours in about ten minutes, and 
 simulate: restored ## runs operators, sidecars and clients under faults in virtual time; SEEDS= and FROM= choose other seeds than 450 to 999; SEED= replays one
 	@$(BUILD_LONG)
 	@$(LONG)/simulator $(if $(SEED),--seed $(SEED),--jobs $(JOBS) \
-	  --from $(or $(FROM),$(if $(SEEDS),0,450)) --seeds $(or $(SEEDS),550))
+	  --from $(or $(FROM),$(if $(SEEDS),0,450)) --seeds $(or $(SEEDS),550)) $(ARGS)
 
 simulate-planted: restored ## plants bugs, and prints how many seeds find each; PATCH=FILE plants yours; PROFILE=dev builds less
 	@PROFILE=$(PROFILE) tests/simulator/planted.sh $(PATCH)

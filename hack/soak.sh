@@ -88,6 +88,7 @@ for _ in starts nodes outages outages-with-sidecars; do
   twins=(twins SEEDS=40 "FROM=$((10000000000 + ${twins[2]#FROM=}))")
   make "${twins[@]}" || failed+=("make ${twins[*]}")
 done
+make twins ARGS=--known || failed+=("make twins ARGS=--known")
 # These scenarios are rarely drawn, and too long for test-all.
 for seed in 86044 86107 101089 101117 10006344017 10009421018 10009421026 20000000122 20000000402 \
   20000007006 20000008009; do

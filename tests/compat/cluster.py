@@ -179,8 +179,10 @@ class Programs(ExitStack[None]):
             "operator", "quorate-operator", "--listen=127.0.0.1:0", *options, kubeconfig=kubeconfig
         )
 
-    def start_sidecar(self, pod: str, configs: str = "web,aborted", *more: str) -> None:
-        """Starts the sidecar of a pod."""
+    def start_sidecar(
+        self, pod: str, configs: str = "web,aborted", *more: str, build: Path | None = None
+    ) -> None:
+        """Starts the sidecar of a pod, which may be that of another build."""
         (self.folder / pod).mkdir()
         options = {
             "config": configs,
@@ -192,7 +194,7 @@ class Programs(ExitStack[None]):
             "api": "127.0.0.1:0",
         }
         arguments = (f"--{key}={value}" for key, value in options.items())
-        self.start(pod, "quorate-sidecar", *arguments, *more)
+        self.start(pod, str((build or Path()) / "quorate-sidecar"), *arguments, *more)
 
     def api(self, path: str, body: Json = None, key: str = "") -> Json:
         """Calls the local API of pod `a`, with an idempotency key if there is one."""

@@ -61,11 +61,11 @@ def create_pods() -> None:
     set_ready(*pods, ready=True, is_new=True)
 
 
-def start_sidecars(programs: Programs) -> None:
+def start_sidecars(programs: Programs, build: Path | None = None) -> None:
     """Starts the sidecars of all pods."""
     for config in CONFIGS:
         for pod in pods_of(config):
-            programs.start_sidecar(pod, config)
+            programs.start_sidecar(pod, config, build=build)
 
 
 def colors(programs: Programs, config: str) -> dict[str, str]:

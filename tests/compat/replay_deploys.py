@@ -96,9 +96,9 @@ def accept_the_password(programs: Programs, objects: dict[str, Json]) -> None:
     """The password returns by itself, as the next of the stored offers and not as a new change."""
     until_file(programs, "offered/password", "made-up-2", CLIENT)
     (before,) = stored_state(objects, "offered")["rejected"]
-    (now,) = state("offered").get("rejected", [{}])
-    expect("the start of the offers", now.get("offeredSince"), before["offeredSince"])
-    expect("the number of offers", now["retries"], before["retries"] + 1)
+    (now,) = state("offered")["rejections"]
+    expect("the start of the offers", now.get("firstAt"), before["offeredSince"])
+    expect("the number of offers", now["tries"], before["retries"] + 1)
     end_the_bake(programs, "offered", revision=before["rollback"]["revision"] + 1)
 
 

@@ -1,5 +1,8 @@
 """The part of replay.py that continues from the objects of record_rejections.py."""
 
+import subprocess
+from pathlib import Path
+
 from cluster import NAMESPACE, Programs, expect, until
 from facts import Json
 from record_features import status, until_status
@@ -14,6 +17,7 @@ from record_rejections import (
     until_colors,
     until_trial,
 )
+from workloads import ROOT
 
 # These commands only read, so they must show the values that the release showed.
 READS = (
@@ -22,6 +26,8 @@ READS = (
 )
 # The revision that one pod of each of these configs was trying.
 ON_TRIAL = {"retried": 3, "excused": 3} | dict.fromkeys(READERS, 2)
+# The exit code of hack/skew.sh in a clone without history.
+LACKS_COMMIT = 77
 
 type Files = dict[str, dict[str, str]]
 
@@ -31,9 +37,21 @@ def are_among(objects: dict[str, Json]) -> bool:
     return f"/registry/quorate.io/distributedconfigs/{NAMESPACE}/excused" in objects
 
 
+def last_release() -> Path | None:
+    """Returns the folder with the programs of the last release, if this clone can build them."""
+    built = subprocess.run([ROOT / "hack/skew.sh"], stdout=subprocess.PIPE, text=True, check=False)
+    if built.returncode == LACKS_COMMIT:
+        return None
+    built.check_returncode()
+    return Path(built.stdout.splitlines()[-1])
+
+
 def open_the_files(programs: Programs) -> Files:
-    """Returns the files that the pods get from the stored objects, before the operator starts."""
-    start_sidecars(programs)
+    """Returns the files that the pods get from the stored objects, before the operator starts.
+
+    Their sidecars are those of the last release, because an upgrade restarts no pod.
+    """
+    start_sidecars(programs, last_release())
     for config in CONFIGS:
         until_colors(programs, config, "red", "green" if config in ON_TRIAL else "red")
     return {config: colors(programs, config) for config in CONFIGS}
