@@ -29,7 +29,8 @@ async fn undo_takes_the_last_change_back_unless_dry() {
     publish(&env, "web", 2, "").await;
     grant(&env, "user=editor", "get, patch").await;
     plugin(&env, "rollback web --as editor --dry-run=server").says(1, "quorate-references");
-    dry_then_real(&env, "undo web --wait", state).says(0, "the last change is rolled back");
+    dry_then_real(&env, "undo web --wait", state)
+        .says(0, "/x in layer a (dcfg/web) is rolled back");
     dry_then_real(&env, "undo web --to-revision=1 --wait", state).says(0, "pinned to revision 1");
     plugin(&env, "undo web --to-revision=9").says(2, "not in the history");
     dry_then_real(&env, "unpin web", state);

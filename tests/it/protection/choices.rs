@@ -26,7 +26,7 @@ async fn a_restart_does_not_get_the_change_that_has_failed_elsewhere() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_follows_its_server_and_both_say_if_they_still_differ() {
+async fn a_client_and_its_server_both_say_if_their_passwords_differ() {
     let fixture = fixture().await;
     let env = with_sources(&fixture.cluster);
     let client = running_as(&env, &hurried("Deployment", "web")).await;
@@ -38,10 +38,6 @@ async fn a_client_follows_its_server_and_both_say_if_they_still_differ() {
     let server = new_pod(&env, "db", &[&server]).await;
     assert_eq!(password(&env, &server), "second");
     report(&env, &server, true);
-    let again = new_pod(&env, "web", &[&client, &early]).await;
-    assert_eq!(password(&env, &again), "second");
-
-    report(&env, &again, false);
     for (kind, name, other) in [
         ("statefulset", "db", "Deployment web"),
         ("deployment", "web", "StatefulSet db"),

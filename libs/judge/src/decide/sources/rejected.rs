@@ -100,13 +100,18 @@ impl Comparison<'_> {
         let new_secrets = self.changed().filter(|source| source.is_secret);
         let new_secrets = new_secrets.map(|secret| part(&self.present, secret));
         let is_secret = |part: &&String| part.starts_with("secret/");
+        // A Secret without a rejection may have been written after this failure.
+        let is_withheld = |new: &String| {
+            let mut all = state.health.rejections.iter();
+            !content.contains(new) && all.any(|earlier| earlier.parts.contains(new))
+        };
         let kinds = Split {
             secrets: parts.iter().filter(is_secret).cloned().collect(),
             ..Split::default()
         };
         Blame {
             kind: kinds.kind_of(&parts),
-            beside: new_secrets.filter(|new| !content.contains(new)).collect(),
+            beside: new_secrets.filter(is_withheld).collect(),
             parts,
             content,
         }
