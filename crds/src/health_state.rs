@@ -9,8 +9,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    DistributedConfigSpec, JobStarts, Rejection, Releases, RollbackCause, RolloutState, StartUp,
-    Turnover, UnchangedSecrets, head::Head, pod_id,
+    DistributedConfigSpec, JobStarts, Rejection, Releases, RollbackCause, RolloutState,
+    SourceDigests, StartUp, Turnover, UnchangedSecrets, head::Head, pod_id,
 };
 
 /// How long a canary pod keeps a candidate after the operator has confirmed it, in seconds.
@@ -128,6 +128,9 @@ pub struct HealthState {
     /// The digests of log lines that name a file, and that the old files gave too, newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub usual_lines: Vec<String>,
+    /// What the published files have of the sources that others may read too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sources: Option<Box<SourceDigests>>,
 }
 
 /// The canary pods that a rollout has given up on, by their [`pod_id`].

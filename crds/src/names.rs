@@ -1,5 +1,8 @@
 //! Names, labels and annotations that operator, sidecar and kubectl plugin share.
 
+/// Tells those whose CronJob reads a ConfigMap directly how to keep a bad edit from it.
+pub const CRON_JOB_RECIPE: &str = "docs/recipes/cron-job.md shows how to protect a CronJob";
+
 /// Type of a head's Secret: the files that pods read now.
 pub const HEAD_TYPE: &str = "quorate.io/head";
 /// Type of a log entry's Secret: one published revision, immutable.

@@ -242,6 +242,8 @@ pub enum RollbackCause {
     Unready,
     /// The pods without it have failed together with its own.
     SharedOutage,
+    /// It has failed in another reader of its source, and no pod has tried it here.
+    Elsewhere,
     /// Another version of the operator has recorded a cause that this one cannot tell.
     #[serde(other)]
     Unknown,

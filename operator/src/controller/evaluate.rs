@@ -15,7 +15,7 @@ use quorate_judge::{
 use quorate_resolve::Problems;
 use tokio::time::Instant;
 
-use super::{RunError, gates, polling, run::Run};
+use super::{RunError, gates, polling, run::Run, sharing::Sharer};
 use crate::{
     Operator, compat,
     observe::{ReadError, logs, pods, starting_pods},
@@ -33,6 +33,7 @@ pub(super) async fn decide_run(
     snapshot: &mut HeadSnapshot,
     desired: &Result<Desired, Problems>,
     mut preliminary: Option<Preliminary>,
+    sharer: &Sharer<'_>,
 ) -> Result<(Decision, RolloutInputs), RunError> {
     let (client, store, key) = (&operator.client, &operator.store, Key::of(config));
     if preliminary.is_none() {
@@ -52,6 +53,7 @@ pub(super) async fn decide_run(
             ..pods::rollout_inputs(store, config, snapshot)
         };
         inputs.starting_workloads.append(&mut starting);
+        sharer.add_to(&mut inputs, snapshot, desired.as_ref().ok());
         let context = DecisionInput {
             spec: &config.spec,
             observed: &snapshot.observed,

@@ -14,6 +14,7 @@ use kube::ResourceExt;
 use quorate_coordination::Random;
 use quorate_crds::{DistributedConfig, RolloutControl, RolloutState, head::Head};
 use quorate_judge::{
+    Key,
     decide::{
         Desired,
         facts::{Extent, Preliminary, Times},
@@ -33,6 +34,7 @@ use super::{
     RunError, compression,
     hold::{Screening, is_new},
     inspection::Inspection,
+    sharing,
 };
 use crate::{
     Operator,
@@ -149,8 +151,11 @@ impl Independent<'_> {
             return Ok(Some(Detour::First(upkeep)));
         }
         let inputs = || pods::rollout_inputs(&self.operator.store, self.config, self.snapshot);
-        let is_stalled = || releases::is_any_stalled(head, &inputs());
-        if comparison.goes_whole(self.written.as_ref().ok(), is_stalled) {
+        let is_held = || {
+            releases::is_any_stalled(head, &inputs())
+                || sharing::has_untried_edit(&self.operator.store, &Key::of(&**self.config))
+        };
+        if comparison.goes_whole(self.written.as_ref().ok(), is_held) {
             return Box::pin(self.whole(&comparison, &published.salt)).await;
         }
         *self.report() = Independence::of(&comparison, Input::all(self.config));
@@ -189,6 +194,7 @@ impl Independent<'_> {
         let written = comparison.written;
         self.report().edit = Some(written.edit.clone());
         self.report().dependent = Some(written.dependent.clone());
+        self.report().has_own_values = !comparison.split.secrets.is_empty();
         if let Some(waiting) = self.store_all(salt).await {
             return Ok(Some(waiting));
         }
@@ -204,7 +210,7 @@ impl Independent<'_> {
         let mut content = self.written.clone();
         if !comparison.has_edit() && written.values != comparison.published.values {
             let describe = |content| comparison.describe(written, content);
-            return Ok(Some(Detour::Content(content.map(describe))));
+            return Ok(Some(Detour::Whole(content.map(describe))));
         }
         let undo = content.as_mut().ok().and_then(|of| of.undo.as_mut());
         let Some(undo) = undo.filter(|_| comparison.new_values().next().is_none()) else {
@@ -218,7 +224,7 @@ impl Independent<'_> {
             }
         }
         let describe = |content| comparison.with_parts(written, content);
-        Ok(Some(Detour::Content(content.map(describe))))
+        Ok(Some(Detour::Whole(content.map(describe))))
     }
 
     /// Gives the content of all sources its parts, if a rejection needs them.

@@ -29,6 +29,7 @@ mod resolve;
 mod retries;
 mod run;
 mod run_error;
+mod sharing;
 mod sync_order;
 mod takeover;
 mod undone;

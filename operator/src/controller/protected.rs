@@ -11,7 +11,10 @@ use quorate_judge::{
         facts::Times,
         sources::{Comparison, Hold, Holds, choose::keep_copies},
     },
-    observed::{HeadSnapshot, ObservedWorkload, SourceSnapshot, peers::Peer},
+    observed::{
+        HeadSnapshot, ObservedWorkload, SourceSnapshot,
+        peers::{Peer, Stance},
+    },
     status::{self, Findings},
 };
 use quorate_resolve::{
@@ -19,7 +22,7 @@ use quorate_resolve::{
     workload::{Content, Live, Source, with_files},
 };
 
-use super::{RunError, hold::Screening, inspection::Inspection};
+use super::{RunError, hold::Screening, inspection::Inspection, sharing};
 use crate::{
     Operator,
     apply::ApplyError,
@@ -48,7 +51,7 @@ impl Protected<'_> {
         let Some(choices) = &self.config.spec.workload else {
             return Ok((Err(Problems(Vec::new())), Findings::default()));
         };
-        let mut peer = Peer::unknown(choices.reference());
+        let mut peer = Peer::unknown(choices.reference().into());
         let failure = |kind, reason: String| {
             (
                 Err(Problems(vec![Problem::new(kind, reason)])),
@@ -81,12 +84,8 @@ impl Protected<'_> {
         let is_stopped = self.config.spec.suspend || self.config.spec.pin.is_some();
         let gets_first_revision =
             self.snapshot.head().is_none() && outcome.0.is_ok() && !is_stopped;
-        if gets_first_revision {
-            store.protections.amend(&key, |known| known.peer = None);
-            return Ok(outcome);
-        }
-        for waiting in store.protections.set_peer(&key, peer) {
-            store.queue.add(waiting);
+        if !gets_first_revision {
+            store.set_peer(&key, Some(peer));
         }
         Ok(outcome)
     }
@@ -142,9 +141,7 @@ impl Protected<'_> {
         };
         Box::pin(running.note()).await.map_err(ReadError::Head)?;
         let inputs = pods::rollout_inputs(store, self.config, self.snapshot);
-        store
-            .protections
-            .amend(&key, |known| known.waits_for_peer = false);
+
         let (desired, mut findings) = if let Some(head) = self.snapshot.head() {
             let holder = Holder {
                 operator: self.operator,
@@ -165,6 +162,14 @@ impl Protected<'_> {
             let lacking = store.protections.get(&key).lacking;
             *peer = holder.peer(present, &lacking, &holds);
             findings.differing_secrets = holder.compare_secrets(peer);
+            // Every other hold names its own cause.
+            let is_news = |stance: &Stance| {
+                let mut own = lacking
+                    .keys()
+                    .filter(|of| of.within(&key.namespace) == stance.source);
+                own.all(|source| holds.get(source) == Some(&Hold::FailedRelease))
+            };
+            findings.failure_elsewhere = sharing::failure_elsewhere(store, &key, is_news);
             findings.lacking = status::lacking_sources(&lacking, &holds);
             let templates = workload.versions.iter().map(|version| &version.template);
             let migrated = compat::proofs::with_places(head, templates.chain([&workload.template]));

@@ -7,7 +7,10 @@ use kube::ResourceExt;
 use quorate_crds::{ConfigRef, DistributedConfig, Rollout, head::Head, names};
 use quorate_judge::{
     Key,
-    decide::{Action, ApplyOutcome, Decision, Desired, RestoreReason, Rule},
+    decide::{
+        Action, ApplyOutcome, Decision, Desired, RestoreReason, Rule,
+        sources::config_reader::SharedReads,
+    },
     observed::{HeadSnapshot, ObservedCandidate, ObservedHead, SourceSnapshot, key_of},
     status,
 };
@@ -25,6 +28,7 @@ use super::{
     inspection::Inspection,
     protected::Protected,
     run::Run,
+    sharing::Sharer,
     undone,
 };
 use crate::{
@@ -148,8 +152,22 @@ pub(super) async fn publish(
         Some(Detour::First(preliminary)) => Some(preliminary.clone()),
         _ => None,
     };
-    let (decision, inputs) =
-        decide_run(operator, config, &mut snapshot, chosen, preliminary).await?;
+    let sharer = Sharer {
+        store,
+        config,
+        reads: (for_account.as_ref()).and_then(|sources| SharedReads::of(config, sources)),
+        written: desired.as_ref().ok(),
+        independence: findings.independence.clone(),
+    };
+    let (decision, inputs) = decide_run(
+        operator,
+        config,
+        &mut snapshot,
+        chosen,
+        preliminary,
+        &sharer,
+    )
+    .await?;
     let publishes = matches!(
         decision.action,
         Action::Publish(_) | Action::Restore { .. } | Action::PublishCandidate
@@ -190,6 +208,8 @@ pub(super) async fn publish(
     };
     let (snapshot, outcome) =
         Box::pin(applier.apply(snapshot, decision.action, head_written)).await?;
+    sharer.tell_others(&snapshot, &inputs);
+    sharer.report(&snapshot, &inputs, &mut findings);
     if let Some(rollout_end) = rollout_end {
         operator.metrics.rollout(rollout_end);
         account::note_rollback(operator, config, &snapshot, &inputs);

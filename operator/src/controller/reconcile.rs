@@ -75,6 +75,9 @@ pub async fn run(operator: &Arc<Operator>, key: &Key) -> Result<Option<Duration>
         Ok(Some(reported)) => reported,
         Ok(None) => return Ok(Some(Duration::ZERO)),
         Err(error) => {
+            if !matches!(error, RunError::Apply(apply::ApplyError::Conflict)) {
+                operator.store.give_up_on_peer(key);
+            }
             attempt.failed(&error, access.as_ref()).await;
             return Err(error);
         }

@@ -11,7 +11,7 @@ use quorate_client::ApiError;
 use quorate_crds::DistributedConfig;
 use quorate_judge::{
     Key,
-    decide::{facts::Times, is_urgent},
+    decide::{facts::Times, is_observed, is_urgent},
     observed::{SourceContent, config_ref},
 };
 use quorate_resolve::SourceRef;
@@ -135,13 +135,10 @@ impl<'a> Takeover<'a> {
         let mut sources = BTreeSet::new();
         promote(scope, |key, config| {
             sources.extend(store.follow_references(config));
-            let times = Times::scaled(store.time_scale);
-            is_urgent(
-                config,
-                store.replicas(key).values(),
-                times,
-                store.clock.now(),
-            )
+            if is_observed(config, Times::scaled(store.time_scale), store.clock.now()) {
+                store.queue.lead_first_runs(key);
+            }
+            is_urgent(config, store.replicas(key).values())
         });
         let heads = self.heads.refresh(scope, LISTS_FROM);
         let versions = async {

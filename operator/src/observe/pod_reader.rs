@@ -17,6 +17,9 @@ use super::{
 };
 use crate::store::Store;
 
+/// The most other configs of a pod whose canary pods are looked at.
+const MAX_OTHER_CONFIGS: usize = 16;
+
 /// Reads the pods of one list, whether a selector or their reports have led to them.
 pub(super) struct PodReader<'a> {
     config: &'a DistributedConfig,
@@ -62,6 +65,8 @@ impl<'a> PodReader<'a> {
         }
         pod.health.code = Some(health::code(&object.spec));
         pod.health.is_told = health::readers::is_told(&object.metadata, name);
+        let others = health::waiting::named_configs(&object.metadata).filter(|other| other != name);
+        pod.health.other_configs = others.take(MAX_OTHER_CONFIGS).map(str::to_owned).collect();
         pod.health.has_sidecar = health::waiting::has_sidecar(&object.metadata, &object.spec, name);
         if pod.health.has_sidecar || is_reporting {
             let template = health::template::read(&object.metadata, &object.spec);

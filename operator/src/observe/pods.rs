@@ -23,7 +23,7 @@ use quorate_judge::{
     decide::{
         delivery::pin,
         facts::{
-            Defaults, ProtectedFacts, RestartOutcome, RolloutInputs, Runs, Times, Verdict,
+            Defaults, ProtectedFacts, RestartOutcome, RolloutInputs, Runs, Sharing, Times, Verdict,
             rollout_of,
         },
         interpret,
@@ -156,6 +156,7 @@ pub fn rollout_inputs(
         preliminary: None,
         target: target_of(config),
         has_awaited_trial: false,
+        sharing: Sharing::default(),
         was_pinned: config.status.as_ref().is_some_and(|status| {
             status.phase == Some(Phase::Pinned)
                 && status.observed_generation == config.metadata.generation

@@ -6,25 +6,26 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use kube::ResourceExt;
 use quorate_client::ApiError;
 use quorate_crds::{
-    DistributedConfig, RolloutState, WorkloadRef,
+    DistributedConfig, RolloutState,
     head::{Bundle, Head},
 };
 use quorate_judge::{
     Key,
     decide::{
         delivery::halt,
-        facts::{RolloutInputs, proofs},
+        facts::{RolloutInputs, proofs, rollout_of},
         pods::Stage,
         sources::{
             Comparison, Hold, Holds,
             deploy_tools::Moment,
-            pace::{Pace, SharedChange, keep_together},
+            pace::{Pace, keep_together},
             rejected::{self, Review},
+            turns::SharedChange,
         },
     },
     observed::{
         HeadSnapshot, ObservedHead, ObservedWorkload, SourceSnapshot, Writer,
-        peers::{Outcome, Peer, Stance},
+        peers::{self, Outcome, Peer, Stance},
         protections::Lack,
     },
 };
@@ -198,9 +199,7 @@ impl Holder<'_> {
 
     /// A wait for another workload ends with the deadline, which this meets to within a tenth.
     fn patience(&self) -> Duration {
-        let deadline = Duration::from(
-            quorate_judge::decide::rollout_of(&self.config.spec).progress_deadline(),
-        );
+        let deadline = Duration::from(rollout_of(&self.config.spec).progress_deadline());
         (deadline / 10).clamp(SHORTEST_RECHECK, LONGEST_RECHECK)
     }
 
@@ -295,29 +294,32 @@ impl Holder<'_> {
             .read(&writers.collect::<Vec<_>>())
             .await;
         let protections = &self.operator.store.protections;
-        // Before the peers are read, so that no news of theirs is missed.
         protections.amend(&key, |known| {
-            known.waits_for_peer = true;
             known.running_hook.clone_from(&releases.running_hook);
         });
-        let peers = protections.peers_of(&key);
-        let peers: Vec<_> = peers.iter().map(Option::as_deref).collect();
+        let own = pace.peer();
+        let deadline = rollout_of(&self.config.spec).progress_deadline().seconds();
         let is_restless = pace.is_restless(&self.snapshot.log);
         let hold = |(source, lack): &(&Source, &Lack)| {
+            let (object, age) = (
+                source.within(&key.namespace),
+                self.inputs.seconds_since(lack.seen_at),
+            );
             let change = SharedChange {
-                source,
-                version: self.sources.version(&source.within(&key.namespace)),
-                keys: lack.keys.clone(),
-                seen_at: lack.seen_at,
+                source: &object,
+                version: &self.sources.content_version(&object),
+                keys: Some(&lack.keys),
+                age: age.cast_signed(),
+                is_overdue: age >= deadline,
             };
             let hold = (write(source)
                 .and_then(|write| releases.hold(write, self.moment(lack.seen_at))))
-            .or_else(|| pace.hold_for_peers(&change, &peers))
+            .or_else(|| change.hold(&own, &self.operator.store.other_readers(&key, &object)))
             .or_else(|| is_restless.then_some(Hold::Restless));
             Some(((*source).clone(), hold?))
         };
         let mut holds = changed.iter().filter_map(hold).collect();
-        keep_together(&mut holds, changed);
+        keep_together(&mut holds, changed, |source| Some(write(source)?.at));
         holds
     }
 
@@ -337,34 +339,30 @@ impl Holder<'_> {
 
     /// Returns each Secret in which another workload differs from this one, with that workload.
     #[must_use]
-    pub fn compare_secrets(&self, own: &Peer) -> Vec<(Source, WorkloadRef)> {
-        let (protections, key) = (&self.operator.store.protections, self.key());
-        if own
-            .sources
-            .values()
-            .any(|stance| !stance.withheld_keys.is_empty())
-        {
-            protections.amend(&key, |known| known.waits_for_peer = true);
+    pub fn compare_secrets(&self, own: &Peer) -> Vec<(Source, peers::Reader)> {
+        let (key, mut differences) = (self.key(), Vec::new());
+        for secret in self.workload.uses.keys().filter(|source| source.is_secret) {
+            let object = secret.within(&key.namespace);
+            for peer in self.operator.store.other_readers(&key, &object).peers {
+                if own.is_behind(&peer, &object) || peer.is_behind(own, &object) {
+                    differences.push((secret.clone(), peer.reader.clone()));
+                }
+            }
         }
-        let mut differences = Vec::new();
-        for peer in protections.peers_of(&key).iter().flatten() {
-            let differing = own.secrets_behind(peer).chain(peer.secrets_behind(own));
-            differences.extend(differing.map(|secret| (secret.clone(), peer.workload.clone())));
-        }
-
         differences
     }
 
-    /// What the other workloads need to know, given which sources the published content lacks.
+    /// What the other readers need to know, given which sources the published content lacks.
     #[must_use]
     pub fn peer(&self, present: &Content, lacking: &BTreeMap<Source, Lack>, holds: &Holds) -> Peer {
         let (pace, namespace) = (self.pace(), self.key().namespace);
-        let (published, spec) = (pace.outcome(), &self.config.spec);
+        let (published, spec) = (pace.shared_outcome(), &self.config.spec);
         let copied =
             (self.workload.uses.iter()).filter(|(source, _)| !present.live.contains_key(*source));
         let stances = copied.map(|(source, usage)| {
             let outcome = match holds.get(source) {
-                Some(Hold::Rejected) => Outcome::Failed,
+                Some(Hold::Rejected) => pace.outcome_of_rejected(source),
+                Some(Hold::Unfit | Hold::FailedRelease) if !source.is_secret => Outcome::Untried,
                 _ if lacking.contains_key(source) => Outcome::Lacking,
                 _ => published,
             };
@@ -375,23 +373,29 @@ impl Holder<'_> {
             let withheld = lacking
                 .get(source)
                 .filter(|_| needs_person || spec.pin.is_some() || spec.suspend);
-            let stance = Stance {
-                version: self.sources.version(&source.within(&namespace)),
+            let source_ref = source.within(&namespace);
+            Stance {
+                version: self.sources.content_version(&source_ref),
+                source: source_ref,
                 only_keys: usage.only_keys.clone(),
                 outcome,
+                is_affected: lacking.contains_key(source),
                 withheld_keys: withheld.map_or_default(|lack| lack.keys.clone()),
-            };
-            (source.clone(), stance)
+            }
         });
+        let awaited = holds.values().filter_map(|hold| match hold {
+            Hold::Pioneer(Some(reader)) | Hold::RejectedBy(reader) => Some(reader.clone()),
+            _ => None,
+        });
+        let own = pace.peer();
         Peer {
-            workload: self.workload.reference.clone(),
-            can_try: pace.can_try() && holds.values().all(|hold| *hold != Hold::NoWayBack),
-            risk: pace.risk(),
-            is_starting: pace.is_starting(),
-
+            can_try: own.can_try && holds.values().all(|hold| *hold != Hold::NoWayBack),
+            awaits_tool: holds.values().any(|hold| *hold == Hold::PendingRelease),
             follows_another: (holds.iter())
                 .any(|(source, hold)| !source.is_secret && matches!(hold, Hold::Pioneer(_))),
+            awaited: awaited.collect(),
             sources: stances.collect(),
+            ..own
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Finds the other workloads and CronJobs that read a source whose change was rejected. Nothing
 //! keeps that change from their next pods.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use kube::{
     Api,
@@ -12,7 +12,7 @@ use quorate_judge::{
     Key,
     observed::{TemplateKind, peers::Outcome},
 };
-use quorate_resolve::workload::uses;
+use quorate_resolve::workload::{origin, uses};
 use serde_json::Value;
 
 use crate::{
@@ -49,17 +49,22 @@ pub async fn other_readers(
         }),
     };
     protections.amend(key, |known| known.readers = Some(Arc::clone(&readers)));
-    let peers = protections.peers_of(key);
-    let peers: BTreeMap<_, _> = (peers.iter().flatten())
-        .map(|peer| (peer.workload.to_string(), &peer.sources))
-        .collect();
+    let keeps_it_away = |source: &str, reader: &str| {
+        let Some((source, _)) = origin(source) else {
+            return false;
+        };
+        let source = source.within(&key.namespace);
+        let others = operator.store.other_readers(key, &source).peers;
+        let own = others
+            .iter()
+            .filter(|peer| peer.reader.to_string() == reader);
+        own.filter_map(|peer| peer.stance(&source)).any(|stance| {
+            matches!(stance.outcome, Outcome::Lacking | Outcome::Failed)
+                || !stance.withheld_keys.is_empty()
+        })
+    };
     let is_exposed = |(source, reader): &&(String, String)| {
-        let mut stances = peers.get(reader).into_iter().copied().flatten();
-        let keeps_it_away = stances.any(|(copied, stance)| {
-            copied.to_string() == *source
-                && matches!(stance.outcome, Outcome::Lacking | Outcome::Failed)
-        });
-        *reader != own.to_string() && !keeps_it_away
+        *reader != own.to_string() && !keeps_it_away(source, reader)
     };
     readers.all.iter().filter(is_exposed).cloned().collect()
 }

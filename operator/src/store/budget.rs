@@ -100,6 +100,9 @@ impl Store {
     /// news.
     pub fn withhold(&self, withheld: Withheld) {
         let (mut inner, key) = (self.lock(), Key::from(&withheld.identity));
+        for due in inner.set_peer(&key, None) {
+            self.queue.add(due);
+        }
         inner.set_references(&key, BTreeSet::new());
         self.user_changed(&mut inner, &key, None);
         let entry = inner.entry(&key);

@@ -27,6 +27,7 @@ mod list_pace;
 mod logs;
 mod milestone;
 pub mod outputs;
+mod peers;
 pub mod pod_watch;
 pub mod protections;
 pub mod refusals;
@@ -156,6 +157,7 @@ struct Inner {
     /// Only configs that select ConfigMaps by label have an entry.
     selected: BTreeMap<Key, selected::Selected>,
     workloads: workloads::Workloads,
+    peers: peers::Peers,
     /// A counter for epochs and cache uses.
     ticks: u64,
 }
@@ -238,6 +240,9 @@ impl Store {
             return;
         }
         self.user_changed(&mut inner, &key, Some(&config));
+        if inner.config(&key).is_none() {
+            inner.peers.expect(&key, &config);
+        }
         let entry = inner.entry(&key);
         for due in self.protections.config_changed(&key, Some(&config)) {
             self.queue.add(due);
@@ -313,6 +318,9 @@ impl Store {
             .is_some_and(|config| config.spec.agreement.is_some())
         {
             self.queue.add(key.clone());
+        }
+        for due in inner.set_peer(key, None) {
+            self.queue.add(due);
         }
         self.charge(&mut inner, key, (0, None));
         inner.set_references(key, BTreeSet::new());

@@ -15,7 +15,6 @@ use quorate_judge::{
     Key,
     observed::{
         COPY_INFIX, ObservedWorkload,
-        peers::Peer,
         plain_pods::{Attempts, PlainPods},
         protections::{CopyObstacle, HelmRevision, Lack},
     },
@@ -60,10 +59,6 @@ pub struct Protection {
     pub contents: Vec<(String, Arc<Bundle>)>,
     /// The sources that differ from it.
     pub lacking: Arc<BTreeMap<Source, Lack>>,
-    /// What the other workloads of the namespace need to know; `None` before the first run.
-    pub peer: Option<Arc<Peer>>,
-    /// Whether a change waits for what one of them makes of it.
-    pub waits_for_peer: bool,
     /// Whether Helm still waits for a release that is halted.
     pub has_waiting_tool: bool,
     /// The Job that a pending release runs as a hook.
@@ -289,43 +284,6 @@ impl Protections {
         for namespace in all.filter(|name| old.get(*name) != new.get(*name)) {
             self.touch(namespace);
         }
-    }
-
-    /// What the other configs of a namespace have made of their sources; `None` for one that has
-    /// had no run, or none since its first revision.
-    #[must_use]
-    pub fn peers_of(&self, config: &Key) -> Vec<Option<Arc<Peer>>> {
-        let inner = self.inner.lock();
-        let others = inner
-            .within(&config.namespace)
-            .filter(|(key, _)| *key != config);
-        others.map(|(_, other)| other.state.peer.clone()).collect()
-    }
-
-    /// Records what a config has made of its sources. Returns the configs that wait for such news.
-    #[must_use]
-    pub fn set_peer(&self, config: &Key, peer: Peer) -> Vec<Key> {
-        let mut inner = self.inner.lock();
-        let known = inner
-            .configs
-            .get_mut(config)
-            .map(|known| &mut known.state.peer);
-        let Some(known) = known.filter(|known| known.as_deref() != Some(&peer)) else {
-            return Vec::new();
-        };
-        let versions = known.as_deref().into_iter().chain([&peer]);
-        let stances = versions.flat_map(|version| &version.sources);
-        let disputed =
-            stances.filter(|(source, stance)| source.is_secret && !stance.withheld_keys.is_empty());
-        let disputed: BTreeSet<_> = disputed.map(|(source, _)| source.clone()).collect();
-        *known = Some(Arc::new(peer));
-        let is_concerned = |other: &Protection| {
-            let mut used = other.peer.iter().flat_map(|peer| peer.sources.keys());
-            other.waits_for_peer || used.any(|source| disputed.contains(source))
-        };
-        let all = inner.within(&config.namespace);
-        let waiting = all.filter(|(key, other)| is_concerned(&other.state) && *key != config);
-        waiting.map(|(key, _)| key.clone()).collect()
     }
 
     /// Has the configs of a namespace compared with what its workloads ask for.

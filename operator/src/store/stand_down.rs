@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{ConfigEntry, Priority, Store};
+use super::{ConfigEntry, Priority, Store, peers::Peers};
 
 impl Store {
     /// Forgets the work of this operator's leadership, and makes all configs due for the next one.
@@ -13,7 +13,8 @@ impl Store {
         self.access_listed.reset();
         self.protections.forget_workloads();
         self.shortfalls.clear();
-        let mut inner = self.lock();
+        let inner = &mut *self.lock();
+        inner.peers = Peers::default();
         inner.access_watches.clear();
         inner.deliveries.clear();
         for (key, entry) in &mut inner.entries {
@@ -29,6 +30,9 @@ impl Store {
                 reported_at: old.reported_at,
                 ..ConfigEntry::default()
             };
+            if let Some(config) = &entry.config {
+                inner.peers.expect(key, config);
+            }
             if entry.config.is_some() || entry.withheld.is_some() {
                 self.queue
                     .schedule(key.clone(), Duration::ZERO, Priority::Routine);

@@ -421,6 +421,20 @@ mod tests {
         }
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn an_observed_config_runs_after_changes_and_before_routine_ones() {
+        let queue = WorkQueue::default();
+        for name in ["idle", "observed"] {
+            queue.schedule(key(name), Duration::ZERO, Priority::Routine);
+        }
+        queue.lead_first_runs(&key("observed"));
+        queue.schedule(key("changed"), Duration::ZERO, Priority::Change);
+        queue.open(None);
+        for name in ["changed", "observed", "idle"] {
+            assert_eq!(queue.next().await, key(name));
+        }
+    }
+
     async fn nothing_due(queue: &WorkQueue) -> bool {
         tokio::time::timeout(Duration::from_millis(1), queue.next())
             .await

@@ -157,8 +157,8 @@ async fn a_rejected_source_names_its_other_readers_and_a_retry_is_no_new_change(
     set_mode(&env, "bad");
     report(&env, &new_pod(&env, "web", &[&first]).await, false);
     let account = until_state(&env, "TakenBack").await;
-    let readers =
-        "configmap/web is also read by CronJob report, whose next pods get the failed change";
+    let readers = "configmap/web is also read by CronJob report, whose next pods get the failed \
+        change; docs/recipes/cron-job.md shows how to protect a CronJob";
     assert_eq!(account["notes"][0], readers);
 
     plugin(

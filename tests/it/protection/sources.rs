@@ -151,6 +151,7 @@ async fn one_workload_tries_a_shared_change_and_its_rollback_holds_the_other() {
     set_mode(&env, "bad");
     let canary = new_pod(&env, "web", &[&first]).await;
     report(&env, &canary, false);
+    env.reason("deployment-web", "RolledBack").await;
     let message = env.reason("statefulset-store", "RestartBlocked").await;
     assert!(
         message.contains("the pods of Deployment web have failed"),

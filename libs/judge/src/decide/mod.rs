@@ -39,7 +39,7 @@ pub use facts::{
 };
 pub use next_head::{NextHead, prunable_revisions};
 pub use rules::decide;
-pub use urgency::is_urgent;
+pub use urgency::{had_pods, is_observed, is_urgent};
 pub use verdict::good::good_revisions;
 
 /// Applies what the published Secret records to the pods as they were listed: their usual exits,

@@ -2,7 +2,7 @@
 //! history.
 
 use quorate_crds::{
-    DistributedConfigSpec, HeadMetadata, Rejection, RolledBack, Span,
+    DistributedConfigSpec, HeadMetadata, Rejection, RolledBack, SourceDigests, Span,
     head::{Bundle, Head},
 };
 
@@ -13,6 +13,7 @@ use super::{
     rejections::Rejections,
     releases,
     rollout::{bake, passed, records},
+    sources::config_reader::reads_changes,
     verdict::{
         archive::archived_as,
         fallback, good,
@@ -148,6 +149,7 @@ impl NextHead<'_> {
         let published = before.filter(|_| !self.is_lost);
         releases::holds::record(spec, action, published, &mut head, (self.log, inputs));
         independent::record(spec, action, published, &mut head, (self.log, inputs));
+        self.record_sources(action, &mut head);
         head.rollout_state.health.open_trial =
             passed::open_trial(spec, action, published, &head, self.log, inputs);
         let was_undo =
@@ -158,6 +160,38 @@ impl NextHead<'_> {
         head.lamport = inputs.lamport(before.map_or(0, |before| before.lamport));
         head.term = inputs.term_after(before.map_or(0, |before| before.term));
         Some(head)
+    }
+
+    /// Records which of the sources that others may read too a new revision has.
+    fn record_sources(&self, action: &Action, head: &mut Head) {
+        let (inputs, record) = (self.inputs, &mut head.rollout_state.health.sources);
+        match (action, &inputs.sharing.digests) {
+            (Action::Restore { revision, .. }, _) => {
+                if let Some(record) = record.as_mut().filter(|of| *revision <= of.before) {
+                    let edited = std::mem::take(&mut record.edited);
+                    record.digests.retain(|name, _| !edited.contains(name));
+                }
+            }
+            (Action::Publish(_) | Action::PublishCandidate, Some(digests)) => {
+                if record.as_ref().is_some_and(|of| of.digests == *digests) {
+                    return;
+                }
+                let has_had_steps = matches!(action, Action::PublishCandidate)
+                    && ![inputs.control.promote, inputs.control.force_promote]
+                        .contains(&Some(head.revision));
+                let earlier = record.take();
+                *record = Some(Box::new(SourceDigests {
+                    digests: digests.clone(),
+                    edited: earlier.as_ref().map_or_default(|of| of.changed(digests)),
+                    before: self.before.map_or(0, |before| before.revision),
+                    was_tried: has_had_steps && reads_changes(inputs),
+                    alone_with: earlier
+                        .and_then(|of| of.alone_with)
+                        .filter(|of| of == digests),
+                }));
+            }
+            _ => {}
+        }
     }
 
     /// Whether an action returns to earlier content because a person has asked for that, either in

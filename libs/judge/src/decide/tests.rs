@@ -3,6 +3,7 @@ mod next_tries;
 mod releases;
 mod replaced_pods;
 mod sources;
+mod turns;
 mod unseen;
 pub mod verdicts;
 
@@ -142,6 +143,7 @@ fn inputs() -> RolloutInputs {
         preliminary: None,
         target: "web -n shop".to_owned(),
         has_awaited_trial: false,
+        sharing: super::facts::Sharing::default(),
         was_pinned: false,
     }
 }

@@ -84,6 +84,8 @@ pub struct PodHealth {
     pub has_sidecar: bool,
     /// Whether a reload hook, the local API or a declared watch tells the application of new files.
     pub is_told: bool,
+    /// The other configs that its sidecar mirrors.
+    pub other_configs: Vec<String>,
     /// What the gate behind the last rollback has said of the pod since.
     pub recheck: Option<Recheck>,
     /// When the head says that the pod was healthy. Only the inputs of a reconcile have it.

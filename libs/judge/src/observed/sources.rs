@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use jiff::Timestamp;
 use kube_core::ResourceExt;
-use quorate_crds::head::{Head, Salting};
+use quorate_crds::head::{Head, Salting, hex};
 use quorate_crds::{Cause, DistributedConfig, ObjectVersion, ProtectedWorkload, head::Bundle};
 use quorate_resolve::workload::origin;
 use quorate_resolve::{
@@ -12,6 +12,8 @@ use quorate_resolve::{
     shared::SharedRef,
     workload::{Content, Found, Owner, Source, Use, copies, is_name},
 };
+
+use sha2::{Digest, Sha256};
 
 use super::ObservedWorkload;
 use super::{LastWrite, Members, Published, Tool, change_cause, config_ref};
@@ -168,6 +170,27 @@ impl SourceSnapshot {
     #[must_use]
     pub fn version(&self, source: &SourceRef) -> ObjectVersion {
         self.versions.get(source).cloned().unwrap_or_default()
+    }
+
+    /// What tells the contents of a ConfigMap or Secret apart. A deploy tool may rewrite only the
+    /// labels of a ConfigMap, which must not look like another edit.
+    #[must_use]
+    pub fn content_version(&self, source: &SourceRef) -> String {
+        if source.kind == SourceKind::Secret {
+            return self
+                .version(source)
+                .resource_version()
+                .unwrap_or_default()
+                .to_owned();
+        }
+        let keys = self.content.keys.get(source).into_iter().flatten();
+        let digest = keys
+            .flat_map(|keys| &keys.0)
+            .fold(Sha256::new(), |all, (key, bytes)| {
+                all.chain_update(Sha256::digest(key))
+                    .chain_update(Sha256::digest(bytes))
+            });
+        hex(&digest.finalize()[..8])
     }
 
     /// The versions of a config and of these sources.

@@ -5,12 +5,11 @@ use std::{collections::BTreeMap, time::Duration};
 use jiff::Timestamp;
 use quorate_crds::{
     CertificateStatus, DistributedConfig, DistributedConfigStatus, GateTrial, RolloutState,
-    WorkloadRef,
 };
 use quorate_resolve::workload::{Content, Live, MAX_SOURCES, Source};
 
 use super::{Independence, LackingSource, LaterWave};
-use crate::observed::{LastWrite, TemplateId};
+use crate::observed::{LastWrite, TemplateId, peers::Reader};
 
 /// The findings of one reconcile.
 #[derive(Clone, Debug, Default)]
@@ -36,7 +35,9 @@ pub struct Findings {
     /// The sources whose changes the published content lacks.
     pub lacking: Vec<LackingSource>,
     /// The Secrets in which another workload differs from this workload, each with that workload.
-    pub differing_secrets: Vec<(Source, WorkloadRef)>,
+    pub differing_secrets: Vec<(Source, Reader)>,
+    /// Names another reader that has failed with a change which the pods have.
+    pub failure_elsewhere: Option<String>,
     /// The workload's live sources that have changed since a pod was created, each with that time.
     pub outdated_by: BTreeMap<Source, Timestamp>,
     /// The state that the workload's published Secret needs before any decision.

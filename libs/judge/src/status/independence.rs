@@ -60,6 +60,8 @@ pub struct Independence {
     pub lacks_edit: bool,
     /// The rollback that keeps what was written from the pods.
     pub rollback: Option<RolledBack>,
+    /// Whether a Secret or an independent source has a new value that is not bound to an edit.
+    pub has_own_values: bool,
     /// Why inputs could not be stored.
     pub unstored: Option<String>,
     has_edit_on_its_way: bool,
@@ -105,6 +107,7 @@ impl Independence {
             dependent: Some(written.dependent.clone()),
             lacks_edit,
             rollback: of_sources.filter(|_| !comparison.is_pinned),
+            has_own_values: !comparison.split.secrets.is_empty(),
             unstored: None,
             has_edit_on_its_way: false,
             values: inputs.into_iter().map(value).collect(),

@@ -5,7 +5,7 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use quorate_crds::{
-    Account, DistributedConfig, DistributedConfigStatus, ReturnReason, WorkloadRef,
+    Account, DistributedConfig, DistributedConfigStatus, ReturnReason, RollbackCause, WorkloadRef,
 };
 use serde::Serialize;
 
@@ -79,7 +79,10 @@ impl Notice {
         let rollback = head.rollout_state.rolled_back.as_ref()?;
         // People know of the first rollback, and a try after a pause has only confirmed it.
         let last_try = (head.rollout_state.rejection_of(rollback)).and_then(|of| of.last_try);
-        if last_try.is_some_and(|last| last.reason == ReturnReason::PauseOver) {
+        // The reader that has failed with a shared change sends the notice for all.
+        let is_news = last_try.is_none_or(|last| last.reason != ReturnReason::PauseOver)
+            && head.rollout_state.rollback_cause(rollback) != RollbackCause::Elsewhere;
+        if !is_news {
             return None;
         }
         let (message, plain) = taken_back(config, account, (head, rollback));

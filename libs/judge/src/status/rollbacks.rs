@@ -71,6 +71,7 @@ pub(super) fn without_output(config: &DistributedConfig, cause: RollbackCause) -
         | Cause::Gate
         | Cause::Deadline
         | Cause::SharedOutage
+        | Cause::Elsewhere
         | Cause::NeverWorked
         | Cause::Crashed
         | Cause::Unready => return None,

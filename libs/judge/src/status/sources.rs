@@ -51,7 +51,7 @@ impl LackingSource {
             Hold::Unfit | Hold::Reported => "it is held",
             Hold::PendingRelease => "its release has yet to reach the workload",
             Hold::FailedRelease => "its release has failed",
-            Hold::Pioneer(None) => "another workload may try it first",
+            Hold::Pioneer(None) => "another reader may try it first",
             Hold::Pioneer(Some(workload)) => &format!("{workload} tries it first"),
             Hold::RejectedBy(workload) => &format!("the pods of {workload} have failed with it"),
             Hold::Restless => {
@@ -68,6 +68,11 @@ impl LackingSource {
             self.hold,
             Some(Hold::FailedRelease | Hold::RejectedBy(_) | Hold::NoWayBack)
         )
+    }
+
+    /// Whether another reader tries the change first.
+    pub(super) const fn awaits_reader(&self) -> bool {
+        matches!(self.hold, Some(Hold::Pioneer(Some(_))))
     }
 
     pub(super) fn as_changed(&self) -> ChangedSource {

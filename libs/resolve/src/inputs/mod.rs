@@ -102,6 +102,16 @@ impl Input {
         }
     }
 
+    /// The key or the shared file that it reads, unless it reads all.
+    #[must_use]
+    pub fn key(&self) -> Option<&str> {
+        match &self.read {
+            Read::Keys(_, key) => key.as_deref(),
+            Read::Shared(reference) => Some(&reference.file),
+            Read::Selected(_) => None,
+        }
+    }
+
     /// Whether it reads a Secret.
     #[must_use]
     pub fn is_secret(&self) -> bool {

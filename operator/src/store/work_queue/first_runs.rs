@@ -31,6 +31,18 @@ impl WorkQueue {
         })
     }
 
+    /// Moves the first run of a config before the other routine ones. Changes still go before it.
+    pub(crate) fn lead_first_runs(&self, key: &Key) {
+        self.inner.lock().update(&key.namespace, |lane| {
+            let routine = &mut lane.timetables[Priority::Routine as usize];
+            if let Some(&((earliest, _), _)) = routine.by_time.first() {
+                routine.remove(&key.name);
+                routine.by_name.insert(key.name.clone(), (earliest, 0));
+                routine.by_time.insert(((earliest, 0), key.name.clone()));
+            }
+        });
+    }
+
     /// Whether any config of an open namespace does.
     pub(crate) fn has_first_runs(&self) -> bool {
         let inner = self.inner.lock();

@@ -359,6 +359,7 @@ impl Fleet {
             preliminary: None,
             target: "web -n shop".to_owned(),
             has_awaited_trial: false,
+            sharing: quorate_judge::decide::facts::Sharing::default(),
             was_pinned: false,
             pods: pods.iter().cloned().collect(),
         }

@@ -43,7 +43,7 @@ impl Traits {
             Cause::NeverWorked | Cause::Unready => Self { is_weak_evidence: true, can_be_late: true, ..broken },
             Cause::SharedOutage => Self { is_weak_evidence: true, ..broken },
             Cause::Deadline => Self { is_weak_evidence: true, ..none },
-            Cause::Rejected | Cause::Unknown => none,
+            Cause::Rejected | Cause::Elsewhere | Cause::Unknown => none,
         };
         traits
     }

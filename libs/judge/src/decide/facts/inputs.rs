@@ -11,7 +11,7 @@ use quorate_crds::{
     head::Head, pod_id,
 };
 
-use super::{Defaults, PodRow, PodTable, Timeline, Times, Verdict, proofs};
+use super::{Defaults, PodRow, PodTable, Sharing, Timeline, Times, Verdict, proofs};
 use crate::observed::{
     GateState, ObservedWorkload, Pod, RefusedPods, ReplicaReport, Sight, Succession,
     health::Lifetime,
@@ -176,6 +176,8 @@ pub struct RolloutInputs {
     pub preliminary: Option<Preliminary>,
     /// Whether another config waits for the open trial of the published revision.
     pub has_awaited_trial: bool,
+    /// What other configs and workloads mean for the change.
+    pub sharing: Sharing,
 }
 
 impl RolloutInputs {

@@ -13,6 +13,13 @@ pub enum Rule {
     PinLacksRevision,
     /// Another rejection blocks the desired content, or a further try has other content.
     RejectionFollows,
+    /// The sources have changed without an effect on the files, or a person lets their change go
+    /// on.
+    SourcesNoted,
+    /// A change that no pod has tried here has failed in another reader of its source.
+    FailedElsewhere,
+    /// That failure no longer keeps the change from the pods.
+    FailureElsewhereOver,
     /// The pod specs, restarts or Jobs of the workloads have changed.
     ReleasesChanged,
     /// Another object has the name of the published Secret.

@@ -84,6 +84,14 @@ impl Times {
     /// How long a change waits for the configs that have had no run since the operator's start.
     pub const FIRST_RUNS: i64 = 30;
 
+    /// How long a config waits for another reader of a shared change. With its own steps, that
+    /// stays within the five minutes for which Helm waits.
+    pub const TURN: u64 = 100;
+
+    /// How long after its publication a config without pods follows the verdict of other readers.
+    /// That is three default deadlines, after which those that have passed may have other changes.
+    pub const SHARED_VERDICT: u64 = 1800;
+
     /// How long a pod gets to recover on its old files, and how long all pods must be healthy
     /// before content is tried again.
     pub const RECOVERY: i64 = 20;

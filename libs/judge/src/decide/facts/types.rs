@@ -11,7 +11,9 @@ use quorate_resolve::Problems;
 use sha2::{Digest, Sha256};
 
 use super::{RolloutInputs, Rule, Split};
-use crate::observed::{Log, ObservedCandidate, ObservedHead, PublishedHead, Version};
+use crate::observed::{
+    Log, ObservedCandidate, ObservedHead, PublishedHead, Version, peers::Reader,
+};
 
 /// The content that the layers produce.
 #[derive(Clone, Debug)]
@@ -200,6 +202,8 @@ pub struct Progress {
     pub bake_ends_at: Option<i64>,
     /// The name of a pod whose report is awaited.
     pub awaited_pod: Option<String>,
+    /// The reader that tries the change first.
+    pub awaited_reader: Option<Reader>,
     /// Whether a gate has yet to pass, although the bake time is over and the pods are ready.
     pub awaits_gate: bool,
     /// The gates that are due to be checked.

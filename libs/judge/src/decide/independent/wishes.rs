@@ -35,15 +35,15 @@ pub enum Wish {
 }
 
 impl Comparison<'_> {
-    /// Whether all sources go to the pods as they are. An edit that waits for a stalled release
-    /// stays away from the old pods, which may be the only ones that serve, so new values go first.
+    /// Whether all sources go to the pods as they are. New values go first if the edit is held:
+    /// by a stalled release, whose old pods may be the only ones that serve, or by another reader.
     #[must_use]
-    pub fn goes_whole(&self, written: Option<&Desired>, is_stalled: impl Fn() -> bool) -> bool {
+    pub fn goes_whole(&self, written: Option<&Desired>, is_held: impl Fn() -> bool) -> bool {
         let Some(written) = written else {
             return false;
         };
         let has_values = || (self.choices().iter()).any(|of| !of.contains(&self.written.edit));
-        let edit_waits = || self.is_pinned || (self.has_edit() && has_values() && is_stalled());
+        let edit_waits = || self.is_pinned || (self.has_edit() && has_values() && is_held());
         written.is_known_as(&self.head.hash, self.head.inputs.as_ref())
             || (self.rejection(&self.written.all()).is_none() && !edit_waits())
     }

@@ -33,7 +33,7 @@ use super::{
 use crate::{
     decide::{
         facts::{
-            Progress, RolloutInputs, Times, Verdict,
+            Progress, RolloutInputs, Times, Turn, Verdict,
             words::{name_list, rejection_reasons, rough_duration},
         },
         pods::{self, Finding, Groups, Row, Sides, Stage, Victims},
@@ -282,6 +282,8 @@ pub(super) fn evaluate(
         && step.choice.awaits_release(active.since)
     {
         step.wait_for_release(progress)
+    } else if step.choice.awaits_turn(active) {
+        step.wait_for_turn(progress)
     } else if own.selected == 0 {
         step.select_other_pods(rules, progress)
     } else if all_applied {
@@ -380,6 +382,27 @@ impl RunningStep<'_> {
             ..progress
         };
         (RolloutOutcome::Wait, progress)
+    }
+
+    fn wait_for_turn(&self, progress: Progress) -> Evaluation {
+        let sharing = &self.inputs.sharing;
+        let awaited_reader = match &sharing.turn {
+            Turn::After(reader) => Some(reader.clone()),
+            _ => None,
+        };
+        let why = awaited_reader.as_ref().map_or_else(
+            || "another reader may try it first".to_owned(),
+            |reader| format!("{reader} tries it first"),
+        );
+        let progress = Progress {
+            message: format!("{}: {why}", self.step_name),
+            awaited_reader,
+            awaits_start: true,
+            recheck_after: Some(1),
+            ..progress
+        };
+        let outcome = sharing.verdict().map(RolloutOutcome::RollBack);
+        (outcome.unwrap_or(RolloutOutcome::Wait), progress)
     }
 
     /// Whether the pods cannot judge the candidate, for a reason that is not the candidate's fault.

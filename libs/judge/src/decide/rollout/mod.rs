@@ -118,6 +118,14 @@ pub fn evaluate(
         progress.gates_due.clear();
         return (RolloutOutcome::Wait, progress);
     }
+    let choice = Choice {
+        head,
+        proposal: &active.proposal,
+        inputs,
+    };
+    if choice.awaits_turn(active) {
+        return (outcome, progress);
+    }
     if inputs.has_no_pod_for_steps() && !has_failed_job(head, active) {
         return (RolloutOutcome::Accept, progress);
     }
@@ -213,7 +221,7 @@ pub fn begin(
                 inputs,
             };
             let nobody = selection::nobody(rollout, inputs);
-            if choice.awaits_release(inputs.now) {
+            if inputs.sharing.holds() || choice.awaits_release(inputs.now) {
                 nobody
             } else {
                 choice.first_pods(nobody, (0, &*rules_of_step(rollout, 0)?))

@@ -94,7 +94,8 @@ enum Fitness {
     /// The pod has tried the candidate that this candidate replaces, or has refused the values of
     /// this offer. Choosing it again puts no second pod at risk, and keeps a second edit from
     /// hiding what the first edit has done. A new pod of a release that is down without the
-    /// candidate is involved too.
+    /// candidate is involved too, and so is a canary pod of another config, since the two changes
+    /// may need each other.
     Involved,
     Healthy,
     /// The pod has trouble already, so it would say little about the candidate.
@@ -132,6 +133,13 @@ impl<'a> Choice<'a> {
         !state.health.releases.is_empty() && !has_its_pods && self.inputs.may_precede_release(since)
     }
 
+    /// Whether the first step has no canary pod, and leaves the change to another reader.
+    pub fn awaits_turn(self, active: &ActiveRollout) -> bool {
+        self.inputs.sharing.holds()
+            && active.mode.step() == Some(0)
+            && !self.has_judges(&active.mode)
+    }
+
     /// Chooses the pods of a step that has none. An offer begins with a single pod.
     pub fn first_pods(self, mode: RolloutMode, (index, rules): (usize, &Step)) -> RolloutMode {
         let mut rules = rules.clone();
@@ -148,7 +156,12 @@ impl<'a> Choice<'a> {
             .and_then(|offer| offer.refused_by.as_ref())
             .is_some_and(|id| *id == pod_id(&pod.uid));
         let needs_it = pod.part == Part::New && !pod.ready;
-        if has_refused || needs_it || interrupted.is_some_and(|canaries| canaries.has(&pod.uid)) {
+        let has_other_half = self.inputs.sharing.other_canaries.contains(&pod.uid);
+        if has_refused
+            || needs_it
+            || has_other_half
+            || interrupted.is_some_and(|canaries| canaries.has(&pod.uid))
+        {
             Fitness::Involved
         } else if is_unhealthy(pod) || report.reload.error.is_some() {
             Fitness::Impaired
@@ -279,7 +292,7 @@ impl<'a> Choice<'a> {
             .map(|(pod, report)| {
                 (
                     self.fitness(pod, report),
-                    rank(&self.proposal.uid, &pod.uid),
+                    order(&mode, self.proposal, pod),
                     &pod.uid,
                 )
             })
@@ -369,7 +382,7 @@ pub(super) fn for_other_workloads(
         } else if !workload.is_empty() && pod.ready && !is_unhealthy(pod) && may_try(pod, inputs) {
             let own = (
                 Fitness::Healthy,
-                rank(&active.proposal.uid, &pod.uid),
+                order(&active.mode, &active.proposal, pod),
                 &pod.uid,
             );
             let best = first.entry(workload).or_insert(own);
@@ -379,6 +392,15 @@ pub(super) fn for_other_workloads(
     first.retain(|workload, _| !tried.contains(workload));
     let ranked: Vec<_> = first.into_values().collect();
     (!ranked.is_empty()).then(|| add(active.mode.clone(), index, (&ranked, ranked.len()), inputs))
+}
+
+/// A pod's place among equally fit ones. A list does not depend on the candidate, so that all
+/// configs of a pod choose the same pods. A threshold needs the rank that the sidecars compute.
+fn order(mode: &RolloutMode, proposal: &ContentRef, pod: &Pod) -> u64 {
+    match mode {
+        RolloutMode::CanaryPods { .. } => rank("", &pod.uid),
+        RolloutMode::CanaryStep { .. } | RolloutMode::Vote => rank(&proposal.uid, &pod.uid),
+    }
 }
 
 /// A pod's fitness, its rank, and its uid.

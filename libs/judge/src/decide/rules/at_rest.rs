@@ -50,7 +50,8 @@ fn choose_content(case: &Case<'_>, published: &PublishedHead) -> Decision {
     if !needs_candidate || desired.extent == Extent::Regained || case.skips_trial(desired) {
         return Action::Publish(desired.clone()).by(Rule::ChangePublished);
     }
-    if case.inputs.has_no_pod_for_steps() && !case.inputs.control.paused {
+    let is_held = case.inputs.control.paused || case.inputs.sharing.holds();
+    if case.inputs.has_no_pod_for_steps() && !is_held {
         let publication = Action::Publish(desired.clone()).if_relisted(case.inputs);
         return publication.by(Rule::ChangePublished);
     }

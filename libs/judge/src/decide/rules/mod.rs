@@ -7,6 +7,7 @@ mod evidence;
 mod holds;
 mod records;
 mod safeguards;
+mod sharing;
 mod without_head;
 
 use super::{
@@ -29,6 +30,7 @@ use Entry::{Group, One};
 const RECORDS: &[Entry] = &[
     Group(records::preliminary),
     One(Rule::RejectionFollows, records::follow_rejections),
+    One(Rule::SourcesNoted, sharing::note_sources),
     One(Rule::ReleasesChanged, |context| {
         releases::advance(context, context.head()?)
     }),
@@ -54,6 +56,8 @@ const CONTENT: &[Entry] = &[
     One(Rule::Pinned, holds::pinned),
     One(Rule::Undone, holds::undone),
     One(Rule::RolloutInvalid, holds::rollout_invalid),
+    One(Rule::FailedElsewhere, sharing::take_back),
+    One(Rule::FailureElsewhereOver, sharing::forget_failure),
     Group(candidate::decide),
     Group(|context| bake::decide(context, context.published()?)),
 ];

@@ -8,18 +8,23 @@
 //! |---|---|
 //! | After its change was rolled back | [`rejected`] |
 //! | While its release has yet to reach the workload, or has failed | [`deploy_tools`] |
-//! | While another workload tries it first, or while it keeps changing | [`pace`] |
+//! | While another reader tries it first | [`turns`] |
+//! | While it keeps changing | [`pace`] |
 
 pub mod choose;
+pub mod config_reader;
 pub mod deploy_tools;
 pub mod pace;
 pub mod rejected;
 pub mod selection;
+pub mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_crds::{WorkloadRef, head::Bundle};
+use quorate_crds::head::Bundle;
 use quorate_resolve::workload::{Content, Source, Use, View};
+
+use crate::observed::peers::Reader;
 
 /// Why the change of a source does not reach the pods.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,10 +37,10 @@ pub enum Hold {
     PendingRelease,
     /// That release has failed.
     FailedRelease,
-    /// This workload tries it first; `None` while the other workloads are not known.
-    Pioneer(Option<WorkloadRef>),
-    /// The pods of this workload have failed with it.
-    RejectedBy(WorkloadRef),
+    /// This reader tries it first; `None` while the other readers are not known.
+    Pioneer(Option<Reader>),
+    /// The pods of this reader have failed with it.
+    RejectedBy(Reader),
     /// It keeps changing, so the present trial ends first.
     Restless,
     /// No content is known to work with the pod spec, as after a restore or a release, and its

@@ -1,17 +1,11 @@
-//! Paces restarts: one workload tries a shared change first, and one trial ends before the next.
-//!
-//! Guarantees that each wait ends. Only a ConfigMap that has failed elsewhere waits for a person. A
-//! Secret waits for no verdict, because a server and its client must change together.
-
-use std::collections::BTreeSet;
+//! Paces the restarts of a protected workload: says what it is to the other readers of its sources,
+//! and has one trial end before the next.
 
 use jiff::Timestamp;
-use quorate_crds::{
-    DistributedConfigSpec, ObjectVersion, Span, WorkloadKind, WorkloadRef, head::Head,
-};
+use quorate_crds::{DistributedConfigSpec, Rejection, Span, head::Head};
 use quorate_resolve::workload::Source;
 
-use super::{Hold, Holds};
+use super::{Hold, Holds, rejected};
 use crate::{
     decide::{
         delivery::{halt, settle_time},
@@ -20,7 +14,7 @@ use crate::{
     },
     observed::{
         Log, ObservedWorkload, Pod, Succession,
-        peers::{Outcome, Peer, Risk, Stance},
+        peers::{Outcome, Peer, Risk},
         protections::Lack,
     },
 };
@@ -28,18 +22,26 @@ use crate::{
 /// This many changes in a short time show that a source keeps changing.
 const RESTLESS_CHANGES: i64 = 5;
 
-/// Has a Secret wait with a ConfigMap that was written at the same time, and that another workload
-/// tries first. They may be a login and its password.
-pub fn keep_together(holds: &mut Holds, changed: &[(&Source, &Lack)]) {
+/// Has a Secret wait with a ConfigMap that was written at the same time, and that another reader
+/// tries first or has failed with. They may be a login and its password.
+pub fn keep_together(
+    holds: &mut Holds,
+    changed: &[(&Source, &Lack)],
+    last_write: impl Fn(&Source) -> Option<Timestamp>,
+) {
     for (secret, own) in changed.iter().filter(|(source, _)| source.is_secret) {
-        let is_close = |other: &Lack| {
-            other.since.duration_since(own.since).as_secs().abs() < Times::NEXT_RELEASE_STEP
+        // A later rotation is a change of its own, which must arrive.
+        let written = last_write(secret).unwrap_or(own.since);
+        let is_close = |map: &Source, other: &Lack| {
+            let mut writes = last_write(map).into_iter().chain([other.since]);
+            writes.any(|at| at.duration_since(written).as_secs().abs() < Times::NEXT_RELEASE_STEP)
         };
         let maps = changed
             .iter()
-            .filter(|(source, other)| !source.is_secret && is_close(other));
+            .filter(|(source, other)| !source.is_secret && is_close(source, other));
         let mut waits = maps.filter_map(|(map, _)| holds.get(*map));
-        if let Some(wait) = waits.find(|hold| matches!(hold, Hold::Pioneer(_))).cloned() {
+        let is_for_another = |hold: &&Hold| matches!(hold, Hold::Pioneer(_) | Hold::RejectedBy(_));
+        if let Some(wait) = waits.find(is_for_another).cloned() {
             holds.entry((*secret).clone()).or_insert(wait);
         }
     }
@@ -57,16 +59,15 @@ pub struct Pace<'a> {
     pub inputs: &'a RolloutInputs,
 }
 
-/// The change of a source that other workloads may use too.
-pub struct SharedChange<'a> {
-    /// The source.
-    pub source: &'a Source,
-    /// Its version.
-    pub version: ObjectVersion,
-    /// The keys that have changed.
-    pub keys: BTreeSet<String>,
-    /// When the operator first saw it.
-    pub seen_at: Timestamp,
+/// What the rejection of a source says to its other readers. Another change or an outage may have
+/// been the cause.
+#[must_use]
+pub fn outcome_of(rejection: &Rejection, changed_sources: usize) -> Outcome {
+    if changed_sources == 1 && rejection.outage.is_none() {
+        Outcome::Failed
+    } else {
+        Outcome::Untried
+    }
 }
 
 impl Pace<'_> {
@@ -100,15 +101,21 @@ impl Pace<'_> {
         !is_stopped && !state.is_paused && state.desired > 0
     }
 
-    /// Whether the workload can be the first to try a change.
+    /// The workload as the other readers of its sources see it, without those sources.
     #[must_use]
-    pub fn can_try(&self) -> bool {
-        self.restarts() && self.is_serving()
+    pub fn peer(&self) -> Peer {
+        let mut pods = self.inputs.pods.staying_fixed();
+        Peer {
+            can_try: self.restarts() && self.is_serving(),
+            risk: self.risk(),
+            is_blind: rollout_of(self.spec).own_gates().next().is_none()
+                && pods.all(|row| row.pod.health.probes.recovery == 0),
+            is_starting: self.is_starting(),
+            ..Peer::unknown(self.workload.reference.clone().into())
+        }
     }
 
-    /// What a bad change would cost the workload.
-    #[must_use]
-    pub fn risk(&self) -> Risk {
+    fn risk(&self) -> Risk {
         match self.workload.state.succession {
             Succession::Surge => Risk::SurplusPod,
             Succession::Recreate => Risk::Outage,
@@ -137,84 +144,33 @@ impl Pace<'_> {
         }
     }
 
-    /// Why a change waits for another workload. `peers` has `None` for each that is not known yet.
+    /// What the published content says to the other readers of its sources. A new pod spec may be
+    /// what has failed.
     #[must_use]
-    pub fn hold_for_peers(
-        &self,
-        change: &SharedChange<'_>,
-        peers: &[Option<&Peer>],
-    ) -> Option<Hold> {
-        let age = self.inputs.seconds_since(change.seen_at);
-        let is_overdue = age >= rollout_of(self.spec).progress_deadline().seconds();
-        let uses_it = |stance: &&Stance| {
-            let keys = stance.only_keys.as_ref();
-            keys.is_none_or(|keys| !keys.is_disjoint(&change.keys))
-        };
-        let sharing = peers.iter().flatten().filter_map(|peer| {
-            let stance = peer.sources.get(change.source).filter(uses_it)?;
-            let is_current = stance.version == change.version;
-            Some((
-                *peer,
-                if is_current {
-                    stance.outcome
-                } else {
-                    Outcome::Lacking
-                },
-            ))
-        });
-        let sharing: Vec<_> = sharing.collect();
-        if change.source.is_secret {
-            return self.turn_for_secret(&sharing).filter(|_| !is_overdue);
+    pub fn shared_outcome(&self) -> Outcome {
+        let is_new_spec = proofs::of_code(self.head, &self.workload.template.code).is_none();
+        match self.outcome() {
+            Outcome::Failed if is_new_spec => Outcome::Untried,
+            outcome => outcome,
         }
-        let first_with = |wanted: Outcome| -> Option<WorkloadRef> {
-            let found = sharing.iter().find(|(_, outcome)| *outcome == wanted);
-            found.map(|(peer, _)| peer.workload.clone())
-        };
-        if first_with(Outcome::Passed).is_some() {
-            return None;
-        }
-        if let Some(workload) = first_with(Outcome::Failed) {
-            return Some(Hold::RejectedBy(workload));
-        }
-        if is_overdue {
-            return None;
-        }
-        if age.cast_signed() < Times::FIRST_RUNS && peers.contains(&None) {
-            return Some(Hold::Pioneer(None));
-        }
-        let able =
-            (sharing.iter()).filter(|(peer, outcome)| peer.can_try && *outcome == Outcome::Lacking);
-        let safest = able.map(|(peer, _)| (peer.risk, &peer.workload)).min();
-        let goes_first = safest
-            .filter(|other| !self.can_try() || *other < (self.risk(), &self.workload.reference));
-        let pioneer = first_with(Outcome::Baking).or_else(|| Some(goes_first?.1.clone()))?;
-        Some(Hold::Pioneer(Some(pioneer)))
     }
 
-    /// Workloads without a surplus pod take a Secret one at a time. A StatefulSet goes first, since
-    /// it is likely to be the server.
-    fn turn_for_secret(&self, sharing: &[(&Peer, Outcome)]) -> Option<Hold> {
-        let place =
-            |workload: &WorkloadRef| (workload.kind != WorkloadKind::StatefulSet, workload.clone());
-        let goes_before = |(peer, outcome): &&(&Peer, Outcome)| match outcome {
-            _ if [peer.risk, self.risk()].contains(&Risk::SurplusPod) => false,
-            // Whoever goes first with a ConfigMap must not wait for those that follow.
-            Outcome::Lacking => {
-                !peer.follows_another
-                    && peer.can_try
-                    && place(&peer.workload) < place(&self.workload.reference)
-            }
-            Outcome::Baking => peer.is_starting,
-            Outcome::Untried | Outcome::Passed | Outcome::Failed => false,
-        };
-        let (first, _) = sharing.iter().find(goes_before)?;
-        Some(Hold::Pioneer(Some(first.workload.clone())))
+    /// The same for a source whose change was rolled back.
+    #[must_use]
+    pub fn outcome_of_rejected(&self, source: &Source) -> Outcome {
+        // Right after a rollback, the blame has yet to be recorded, and the others must still wait.
+        if rejected::unblamed(self.head).is_some() {
+            return Outcome::Baking;
+        }
+        let all = self.head.rollout_state.health.rejections.iter();
+        let own = all.filter(|rejection| rejection.stands() && rejected::blames(rejection, source));
+        let last = own.max_by_key(|rejection| rejection.rollback.revision);
+        last.map_or(Outcome::Untried, |last| outcome_of(last, last.parts.len()))
     }
 
     /// Whether no pod works with the published content yet. That holds others for at most a bake
     /// time, since the pod may be waiting for one of them.
-    #[must_use]
-    pub fn is_starting(&self) -> bool {
+    fn is_starting(&self) -> bool {
         let limit = rollout_of(self.spec).bake_time.map_or(0, Span::seconds)
             + settle_time(self.spec).seconds();
         self.inputs.seconds_since(self.head.decided_at) < limit

@@ -30,6 +30,12 @@ fn name_and_digest(part: &str) -> (&str, &str) {
     part.split_once('@').unwrap_or_default()
 }
 
+/// Whether a change of this source gets the blame, alone or with others.
+pub(super) fn blames(rejection: &Rejection, source: &Source) -> bool {
+    let name = source.to_string();
+    (rejection.parts.iter()).any(|part| name_and_digest(part).0 == name)
+}
+
 impl Comparison<'_> {
     /// The parts of a content.
     #[must_use]

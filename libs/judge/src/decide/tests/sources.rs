@@ -304,7 +304,10 @@ fn each_occasion_honours_its_holds() {
     use crate::decide::sources::choose::Occasion::{NewPodSpec, Release, Restart};
     let (team, present) = (Team::new(), content("typo info second"));
     let comparison = Comparison::new(&present, &team.shop.head.bundle, &team.uses);
-    let other = serde_json::from_str(r#"{"kind": "Deployment", "name": "api"}"#).unwrap();
+    let other = crate::observed::peers::Reader {
+        name: "api".into(),
+        kind: None,
+    };
     for (hold, expected) in [
         (Hold::Rejected, ["typo", "good", "good"]),
         (Hold::FailedRelease, ["typo", "good", "good"]),

@@ -162,7 +162,10 @@ impl Rollback<'_> {
                 && failed.pod.health.origin.is_none()
                 && failed.incidents().count() == 1
         };
-        if self.cause == RollbackCause::Aborted {
+        if matches!(
+            self.cause,
+            RollbackCause::Aborted | RollbackCause::Elsewhere
+        ) {
             None
         } else if self.is_shared() {
             Some(Outage::OldPods)

@@ -2,12 +2,13 @@
 
 use quorate_crds::{
     ChangedSource, DistributedConfig, RollbackCause, RolledBack, WorkloadAction, WorkloadChange,
-    WorkloadRef, head::Head, names,
+    head::Head, names,
 };
 
 use crate::{
     Key,
     decide::facts::{Traits, words::name_list},
+    observed::peers::Reader,
     observed::{is_generated, target_of},
     status::{health::DELIVERY, unstarted::way_to_start},
 };
@@ -60,8 +61,8 @@ pub(super) enum Advice {
     Create,
     /// The change has failed in its release or in another workload.
     RetryHeld,
-    /// Another workload has stopped the change.
-    SeeOtherWorkload(WorkloadRef),
+    /// Another workload or config tries the change, or has stopped it.
+    SeeOther(Reader),
     /// This next step, as that of a config with whose change the pods fail.
     Follow(String),
     /// `spec.rollout` is contradictory.
@@ -276,9 +277,9 @@ impl Advice {
             ),
             Self::Create => "create what is missing".into(),
             Self::RetryHeld => format!("deploy again, or try the change anyway with {retry}"),
-            Self::SeeOtherWorkload(other) => format!(
+            Self::SeeOther(other) => format!(
                 "run `kubectl quorate status {} -n {namespace}`, and follow its next step",
-                format!("{:?}/{}", other.kind, other.name).to_lowercase()
+                other.argument()
             ),
             Self::Follow(next) => next.clone(),
             Self::CorrectRollout => format!("correct spec.rollout of dcfg/{name}"),
@@ -397,6 +398,9 @@ pub(super) fn after_rollback(
     let mut next = advice.next_step(&terms);
     match advice {
         Advice::FindOutage => next += &format!(", and run {retry} when the outage is over"),
+        _ if cause == RollbackCause::Elsewhere => {
+            next += &format!(", or try it here anyway with {retry}");
+        }
         Advice::Correct if sources.any(|source| source.name.starts_with("secret/")) => {
             next += &format!(", or run {retry} when the Secret's new value is valid");
         }

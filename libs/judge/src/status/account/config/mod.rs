@@ -216,7 +216,9 @@ impl Facts<'_> {
             None if reading.about == About::Current => readers.first_behind(),
             None => None,
         };
-        let other = if reading.about == About::Lacking && self.findings.awaits_other_config {
+        let other = if let Some(reader) = progress.and_then(|of| of.awaited_reader.clone()) {
+            Some(Advice::SeeOther(reader))
+        } else if reading.about == About::Lacking && self.findings.awaits_other_config {
             uses::first_awaited(self).map(Advice::AwaitConfig)
         } else if progress.is_some_and(|of| of.total == 0) {
             (self.inputs.oldest_starting_pod.clone()).map(Advice::AwaitReadiness)
@@ -432,6 +434,7 @@ impl Facts<'_> {
                 .then(|| format!("rollouts are paused until {}", self.command("resume"))),
             self.deletion_of_victims(),
             self.other_cluster(),
+            self.findings.failure_elsewhere.clone(),
             readers.without_access().filter(|note| {
                 reading.advice != Some(Advice::GrantAccess) && reading.cause.as_ref() != Some(note)
             }),
@@ -473,8 +476,9 @@ fn actions(facts: &Facts<'_>, reading: &Reading) -> Vec<WorkloadAction> {
     let is_undone = facts
         .independence()
         .is_some_and(Independence::has_rejected_edit);
-    let can_retry =
-        reading.about == About::Rejected || reading.advice == Some(Advice::CorrectOrRetry);
+    let can_retry = reading.about == About::Rejected
+        || reading.advice == Some(Advice::CorrectOrRetry)
+        || (is_tried && facts.progress.is_some_and(|of| of.awaited_reader.is_some()));
     let can_undo = matches!(reading.about, About::Current | About::Pods)
         && good::before_last_change(head, &facts.snapshot.log).is_some();
     fitting(&[

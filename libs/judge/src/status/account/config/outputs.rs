@@ -33,7 +33,7 @@ pub(super) fn explain(facts: &Facts<'_>, reading: Reading) -> Reading {
         _ => State::Failing,
     };
     let advice = verdict.next_step().map_or_else(
-        || Advice::SeeOtherWorkload(verdict.workload.clone()),
+        || Advice::SeeOther(verdict.workload.clone().into()),
         |next| Advice::Follow(next.clone()),
     );
     Reading::new(state, About::Current, &cause, advice).quoting(Some(verdict.outcome()))

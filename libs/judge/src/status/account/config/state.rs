@@ -62,6 +62,11 @@ pub(super) fn read(
         },
         Reason::RolloutPaused => tried(State::Waiting, "", Some(Advice::Resume)),
         Reason::RolloutStarved => tried(State::Trying, cause, Some(Advice::LetRolloutsEnd)),
+        Reason::RolloutProgressing
+            if facts.progress.is_some_and(|of| of.awaited_reader.is_some()) =>
+        {
+            tried(State::Waiting, "", None)
+        }
         Reason::RolloutProgressing if facts.snapshot.is_active() => {
             // The first pod of a release has no files yet when its step begins.
             let state = &head.rollout_state;

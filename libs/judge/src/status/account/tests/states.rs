@@ -63,12 +63,13 @@ fn states() -> Vec<(&'static str, Told, State, &'static [Action])> {
     let readers = ["CronJob report", "Deployment worker"];
     let readers = readers.map(|reader| ("configmap/web".to_owned(), reader.to_owned()));
     add_readers(&mut taken_back.account, &readers);
-    let pioneer = Story::at_rest().holding("configmap/web", Some(Hold::Pioneer(Some(worker()))));
-    let rejected = Story::at_rest().holding("secret/db", Some(Hold::RejectedBy(worker())));
+    let pioneer =
+        Story::at_rest().holding("configmap/web", Some(Hold::Pioneer(Some(worker().into()))));
+    let rejected = Story::at_rest().holding("secret/db", Some(Hold::RejectedBy(worker().into())));
     let imageless = image().with(|story| story.shop.amend = lacks_its_image);
     let after_the_canary = [OLD, OLD, ("new", Serving(95)), ("new", Serving(3))];
     let differing = |story: &mut Story| {
-        story.findings.differing_secrets = vec![(source("secret/db"), worker())];
+        story.findings.differing_secrets = vec![(source("secret/db"), worker().into())];
     };
     let aside = |story: &mut Story| story.shop.workload.template.stamp = Some(STAMP_ASIDE.into());
     let in_an_outage = [
@@ -85,7 +86,7 @@ fn states() -> Vec<(&'static str, Told, State, &'static [Action])> {
     #[rustfmt::skip]
     let all: Vec<(_, _, _, &[_])> = vec![
         ("stable", told(image().passed()), State::Stable, &[]),
-        ("waiting", told(pioneer.run()), State::Waiting, &[]),
+        ("waiting", told(pioneer.run()), State::Waiting, &[Action::Retry]),
         ("trying", told(image().canary(20, ("new", Serving(19)))), State::Trying, of_release),
         ("trying-an-edit", told(Story::edit()), State::Trying, trial),
         ("trying-without-its-image", told(imageless.canary(30, ("new", Pending))), State::Trying, of_release),

@@ -91,7 +91,7 @@ fn a_late_release_names_its_job_and_a_late_trial_its_workload() {
             "`kubectl get jobs,pods -n shop`",
         ),
         (
-            Hold::Pioneer(Some(worker())),
+            Hold::Pioneer(Some(worker().into())),
             None,
             "deployment/worker -n shop`",
         ),

@@ -178,7 +178,7 @@ impl Facts<'_> {
             Hold::PendingRelease => Some(Advice::AwaitRelease(
                 self.inputs.protected.running_hook.clone(),
             )),
-            Hold::Pioneer(Some(other)) => Some(Advice::SeeOtherWorkload(other.clone())),
+            Hold::Pioneer(Some(other)) => Some(Advice::SeeOther(other.clone())),
             _ => None,
         };
         let is_lacking = reading.about == About::Lacking;

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use quorate_crds::{Account, ChangeOutcome, ChangedSource, WorkloadChange, WorkloadState};
+use quorate_crds::{
+    Account, ChangeOutcome, ChangedSource, WorkloadChange, WorkloadState, names::CRON_JOB_RECIPE,
+};
 
 use super::{Facts, missing_copies, plain_pods, pods, state};
 use crate::{
@@ -58,6 +60,7 @@ pub(super) fn of(
         newest.and_then(|newest| later_change(facts, reading, newest)),
         rollbacks::undone_values(facts.head, &Terms::of(facts.config, None).command("retry")),
         refused_pods::note(facts.config, facts.inputs, reading),
+        facts.findings.failure_elsewhere.clone(),
         without_rotated_secrets(facts),
         is_unattended_safe.then(|| {
             "the rollout stays halted, and a lost old pod is replaced by one of the old version"
@@ -150,7 +153,14 @@ pub fn add_readers(account: &mut Account, readers: &[(String, String)]) {
     let notes = sources.into_iter().map(|source| {
         let own = readers.iter().filter(|(of, _)| of == source);
         let names = name_list(own.map(|(_, reader)| reader.as_str()));
-        format!("{source} is also read by {names}, whose next pods get the failed change")
+        let mut own = readers.iter().filter(|(of, _)| of == source);
+        let has_cron_job = own.any(|(_, reader)| reader.starts_with("CronJob "));
+        let recipe = if has_cron_job && source.starts_with("configmap/") {
+            format!("; {CRON_JOB_RECIPE}")
+        } else {
+            String::new()
+        };
+        format!("{source} is also read by {names}, whose next pods get the failed change{recipe}")
     });
     account.notes.splice(..0, notes.take(MAX_NOTES));
 }

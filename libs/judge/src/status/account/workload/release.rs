@@ -259,7 +259,8 @@ pub(super) fn actions(
     let has_failed = halt::standing(head, inputs).is_some();
     let can_retry = has_failed
         || head.rollout_state.rolled_back.is_some()
-        || facts.lacking().any(LackingSource::needs_person);
+        || facts.lacking().any(LackingSource::needs_person)
+        || facts.lacking().any(LackingSource::awaits_reader);
     let is_pod_spec_alone = brought_template(facts, change)
         && change.is_some_and(|change| {
             change.sources.is_empty() && change.fields != [WorkloadChange::RESTART]

@@ -93,7 +93,7 @@ pub(super) fn read(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Readi
             if let Some((_, other)) = facts.findings.differing_secrets.first() =>
         {
             let cause = "this workload has the newest values";
-            let advice = Advice::SeeOtherWorkload(other.clone());
+            let advice = Advice::SeeOther(other.clone());
             Reading::new(State::SecretsDiffer, About::Pods, cause, advice)
         }
         (Reason::RolloutProgressing, _) => in_progress(facts),
@@ -274,7 +274,7 @@ fn blocked(facts: &Facts<'_>) -> Reading {
         return Reading::plain(State::Held, About::Current).and(obstacle);
     };
     let advice = stopped().find_map(|lacking| match &lacking.hold {
-        Some(Hold::RejectedBy(other)) => Some(Advice::SeeOtherWorkload(other.clone())),
+        Some(Hold::RejectedBy(other)) => Some(Advice::SeeOther(other.clone())),
         Some(Hold::NoWayBack) => Some(Advice::CheckAndRestart),
         _ => None,
     });
