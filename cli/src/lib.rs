@@ -44,7 +44,7 @@ mod values;
 use cluster::Cluster;
 use commands::{
     adopt, check, cluster_quorum, completion, counter, diff, explain, history, import, inject,
-    lint, lock, queue, render, rollback, rollout_control, status, version,
+    lint, lock, queue, readers, render, rollback, rollout_control, status, version,
     watch::{self, ConfigTarget},
 };
 use exit::Result;
@@ -121,6 +121,14 @@ pub async fn run_online(cluster: &Cluster, options: &Options, printer: Printer) 
         name,
     };
     match &options.command {
+        Command::Status(options)
+            if let Some(map) = options.name.as_deref().and_then(readers::named) =>
+        {
+            Box::pin(readers::status(cluster, printer, map, options)).await
+        }
+        Command::Watch(options) if let Some(map) = readers::named(&options.name) => {
+            Box::pin(readers::watch(cluster, printer, map, options.limit)).await
+        }
         Command::Status(options) => status::run(cluster, printer, options).await,
         Command::Watch(options) => watch::run(of_config(&options.name), options).await,
         Command::Explain(options) => Box::pin(explain::run(cluster, printer, options)).await,

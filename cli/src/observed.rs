@@ -104,7 +104,8 @@ pub async fn gives(cluster: &Cluster, config: &DistributedConfig, head: &Head) -
     Ok(true)
 }
 
-fn is_at_least(observed: &str, wanted: &str) -> bool {
+/// Whether a version that a status names is this one, or a later one.
+pub fn is_at_least(observed: &str, wanted: &str) -> bool {
     let numbers = observed
         .parse::<u128>()
         .ok()

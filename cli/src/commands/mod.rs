@@ -21,6 +21,7 @@ pub mod lock;
 pub mod preview;
 pub mod protect;
 pub mod queue;
+pub mod readers;
 pub mod recovery;
 pub mod render;
 mod restored;

@@ -3,8 +3,13 @@
 //! The annotations of the first three name a revision, so that a late one has no effect on the next
 //! rollout.
 
+use std::time::Duration;
+
 use kube::ResourceExt;
-use quorate_crds::{CandidateStatus, DistributedConfig, Phase, Strategy, WorkloadAction, names};
+use quorate_crds::{
+    CandidateStatus, DistributedConfig, Phase, RollbackCause, Strategy, WorkloadAction, names,
+};
+use tokio::time::{Instant, sleep};
 
 use crate::{
     account::{self, Subject, view::describe_rollout},
@@ -18,6 +23,9 @@ use crate::{
     printer::ActionResult,
     revision_store::{self, HeadAnnotations},
 };
+
+/// How long the operator has to begin a trial that is to be skipped.
+const RETRY_PATIENCE: Duration = Duration::from_secs(20);
 
 /// An action on the candidate of a rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,6 +96,9 @@ async fn control_candidate(
     if action != ControlAction::Abort && Subject::of(&seen).is_some() {
         (seen, _) = account::freshness::settled(cluster, seen).await?;
     }
+    if action == ControlAction::ForcePromote && !target.printer.dry_run {
+        seen = Box::pin(end_wait(target, seen)).await?;
+    }
     let intent = control_intent(&seen, action)?;
     let (_, change) = intent.apply(cluster, name).await?;
     let goal = match (action, change.revision) {
@@ -96,6 +107,43 @@ async fn control_candidate(
         (_, None) => Goal::Finished,
     };
     report(target, change, goal, follow).await
+}
+
+/// Has a change tried that another reader keeps from the pods, so that there is one to promote.
+async fn end_wait(target: ConfigTarget<'_>, seen: DistributedConfig) -> Result<DistributedConfig> {
+    let ConfigTarget { cluster, name, .. } = target;
+    let is_tried = |config: &DistributedConfig| {
+        (config.status.as_ref())
+            .is_some_and(|of| of.candidate.is_some() || baking_revision(of).is_some())
+    };
+    let subject =
+        Subject::of(&seen).filter(|of| of.offers(WorkloadAction::Retry) && !is_tried(&seen));
+    let Some(subject) = subject else {
+        return Ok(seen);
+    };
+    let head = revision_store::head_annotations(cluster, name)
+        .await?
+        .unwrap_or_default();
+    let state = &head.rollout_state;
+    let is_untried = match &state.rolled_back {
+        Some(last) => state.rollback_cause(last) == RollbackCause::Elsewhere,
+        None => subject.workload.is_some() && stopped(&seen).is_some(),
+    };
+    if !is_untried {
+        return Ok(seen);
+    }
+    second_try_intent(&seen, &head)?
+        .apply(cluster, name)
+        .await?;
+    let end = Instant::now() + RETRY_PATIENCE;
+    loop {
+        let config = cluster.config(name).await?;
+        let revision = config.status.as_ref().and_then(|status| status.revision);
+        if is_tried(&config) || revision != subject.revision || Instant::now() >= end {
+            return Ok(config);
+        }
+        sleep(RETRY_PATIENCE / 100).await;
+    }
 }
 
 /// Acts on the rollout that the user has seen.
@@ -242,6 +290,7 @@ pub async fn retry(target: ConfigTarget<'_>, follow: FollowArgs) -> Result {
         .apply(cluster, name)
         .await?;
     let goal = match rolled_back(&config, &head) {
+        Ok(_) if waiting_candidate(&config).is_some() => Goal::Finished,
         Ok(rolled_back) => Goal::Retried {
             rolled_back,
             published: patched.status.and_then(|status| status.revision),
@@ -257,6 +306,10 @@ pub(super) fn second_try_intent(
     head: &HeadAnnotations,
 ) -> Result<Intent> {
     let (revision, effect) = match (rolled_back(seen, head), stopped(seen)) {
+        _ if let Some(revision) = waiting_candidate(seen) => (
+            revision,
+            Some("the change is tried here without waiting for another reader".to_owned()),
+        ),
         (Ok(revision), _) => (revision, None),
         (Err(_), Some((published, effect))) => (published, Some(effect)),
         (Err(error), None) => {
@@ -276,6 +329,14 @@ pub(super) fn second_try_intent(
     Ok(intent)
 }
 
+/// The revision of a candidate that another reader tries first.
+fn waiting_candidate(config: &DistributedConfig) -> Option<i64> {
+    let candidate = config.status.as_ref()?.candidate.as_ref()?;
+    let account = Subject::of(config)?.account;
+    let waits = candidate.total == 0 && account.actions.contains(&WorkloadAction::Retry);
+    waits.then_some(candidate.revision)
+}
+
 /// The published revision and what a retry does, if something has stopped without a rollback.
 fn stopped(config: &DistributedConfig) -> Option<(i64, String)> {
     let status = config.status.as_ref()?;
@@ -286,11 +347,13 @@ fn stopped(config: &DistributedConfig) -> Option<(i64, String)> {
             .iter()
             .any(|condition| condition.reason == reason)
     };
+    let is_waiting = has_reason("RestartBlocked")
+        || Subject::of(config).is_some_and(|subject| subject.offers(WorkloadAction::Retry));
     let effect = if has_reason("FellBack") {
         format!("the pods on older content get revision {revision} again")
     } else if is_protected && has_reason("PodsFailing") && status.baking_since.is_some() {
         "the release is judged again".to_owned()
-    } else if is_protected && has_reason("RestartBlocked") && !status.waiting_sources.is_empty() {
+    } else if is_protected && is_waiting && !status.waiting_sources.is_empty() {
         format!(
             "the changes of {} are tried",
             status.waiting_sources.join(", ")

@@ -88,6 +88,19 @@ pub(super) fn config_name(text: &str) -> Result<String, &'static str> {
     }
 }
 
+/// The same, or a ConfigMap, which is returned as `configmap/NAME`.
+pub(super) fn config_or_map(text: &str) -> Result<String, String> {
+    match text
+        .split_once('/')
+        .map(|(kind, name)| (kind.to_lowercase(), name))
+    {
+        Some((kind, name)) if ["cm", "configmap", "configmaps"].contains(&kind.as_str()) => {
+            Ok(format!("configmap/{name}"))
+        }
+        _ => config_name(text).map_err(|expected| format!("{expected}, or configmap/NAME")),
+    }
+}
+
 /// Whether changes are stored.
 #[derive(ValueEnum, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DryRun {

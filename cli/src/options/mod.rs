@@ -232,9 +232,10 @@ pub struct ConfigArgs {
 /// Arguments of status.
 #[derive(Args, Clone, Debug)]
 pub struct StatusArgs {
-    /// Name of a config to show in detail, or a protected workload such as deployment/web. By
-    /// default all configs of the namespace are listed.
-    #[arg(conflicts_with_all = ["all_namespaces", "selector"], value_parser = global::config_name)]
+    /// Name of a config to show in detail, a protected workload such as deployment/web, or
+    /// configmap/NAME for the state of each of its readers. By default all configs of the namespace
+    /// are listed.
+    #[arg(conflicts_with_all = ["all_namespaces", "selector"], value_parser = global::config_or_map)]
     pub name: Option<String>,
 
     /// The configs to list.
@@ -289,8 +290,9 @@ pub struct TimeoutArgs {
 /// Arguments of watch.
 #[derive(Args, Clone, Debug)]
 pub struct WatchArgs {
-    /// Name of the config, or a protected workload such as deployment/web.
-    #[arg(value_parser = global::config_name)]
+    /// Name of the config, a protected workload such as deployment/web, or configmap/NAME to wait
+    /// until all its readers have its last edit.
+    #[arg(value_parser = global::config_or_map)]
     pub name: String,
 
     /// Also wait for all configs that read its files, and fail if one rejects the change.

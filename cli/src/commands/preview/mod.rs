@@ -15,7 +15,7 @@ mod worlds;
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_crds::DistributedConfig;
-use quorate_resolve::{SourceRef, files_from::selections, references};
+use quorate_resolve::{SourceKind, SourceRef, files_from::selections, references};
 
 use self::{
     dependents::{LiveConfigs, namespaces_of, readers_of},
@@ -24,9 +24,12 @@ use self::{
 };
 use crate::{
     cluster::Cluster,
-    commands::lint::{self, diagnostics_text},
+    commands::{
+        lint::{self, diagnostics_text},
+        readers::direct,
+    },
     exit::{Exit, Result},
-    format::Style,
+    format::{Style, printable},
     manifest::{files, objects::Manifests},
     options::DiffArgs,
     printer::{Printer, note},
@@ -75,7 +78,28 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &DiffArgs) -> Res
         note("the manifests affect no such DistributedConfig");
     }
     printer.print(&previews, |style| previews.text(style))?;
+    if options.name.is_none() {
+        Box::pin(warn_of_cron_jobs(cluster, &manifests)).await;
+    }
     Ok(previews.exit(options.exit_code))
+}
+
+/// Names the CronJobs that read a ConfigMap of the manifests directly.
+async fn warn_of_cron_jobs(cluster: &Cluster, manifests: &Manifests) {
+    let mut maps = BTreeMap::<&str, Vec<&str>>::new();
+    let given = manifests.objects.iter().map(|object| &object.reference);
+    for map in given.filter(|of| of.kind == SourceKind::ConfigMap) {
+        maps.entry(&map.namespace).or_default().push(&map.name);
+    }
+    for (namespace, names) in maps {
+        let cron_jobs = direct::cron_jobs(cluster, namespace).await;
+        for text in names
+            .iter()
+            .filter_map(|map| direct::cron_job_note(&cron_jobs, map))
+        {
+            note(&format!("warning: {}", printable(&text)));
+        }
+    }
 }
 
 /// Previews each affected config, after those whose files it reads. The readers of a config that
