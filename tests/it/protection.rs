@@ -13,6 +13,7 @@ mod governance;
 mod outputs;
 mod releases;
 mod rights;
+mod shared_edits;
 mod sources;
 
 use std::{fs, process::Command, sync::Arc};
@@ -68,7 +69,8 @@ async fn install() -> Fixture {
     let cluster = Cluster::start_with_controllers().await.unwrap();
     let (chart, port) = (chart().display().to_string(), ports::reserve(1).unwrap()[0]);
     let values = format!(
-        "--set=outputs.enabled=true,volumeRefresh.enabled=true,injection.webhook.port={port}"
+        "--set=outputs.enabled=true,volumeRefresh.enabled=true,injection.webhook.port={port},\
+         policies.replicaIdentity.exemptUsers[0]=admin"
     );
     let helm = Helm::new(Some(&cluster.kubeconfig(0))).unwrap();
     helm.run(&[
