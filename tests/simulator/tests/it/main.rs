@@ -22,7 +22,9 @@ fn the_first_seeds_keep_all_promises() {
     // The nightly tests and `make soak` run far more. Some of the following is rare, so later seeds
     // in which it happens are added on their own.
     let mut summary = simulate("--seeds=60");
-    for seed in [72, 76, 80, 88, 99, 100, 118, 126, 140, 143, 153, 166, 179] {
+    for seed in [
+        72, 76, 80, 88, 99, 100, 118, 126, 140, 143, 153, 160, 166, 179,
+    ] {
         summary += &simulate(&format!("--from {seed} --seeds 1"));
     }
     // A simulation in which nothing happens keeps all promises too.
