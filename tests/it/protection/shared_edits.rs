@@ -219,7 +219,7 @@ async fn a_password_passes_a_waiting_edit() {
     let fixture = fixture().await;
     let env = with_sources(&fixture.cluster);
     let login = |value| {
-        env.apply(&format!("{{apiVersion: v1, kind: Secret, metadata: {{name: login}}, stringData: {{login: {value}}}}}"))
+        env.apply(&format!("{{apiVersion: v1, kind: Secret, metadata: {{name: login}}, stringData: {{login: {value}}}}}"));
     };
     login("first");
     let _sidecars = configs(&env, &numbered(1), ", {secretRef: {name: login}}").await;
