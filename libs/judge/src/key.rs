@@ -41,6 +41,15 @@ impl Key {
         Some(Self { namespace, name })
     }
 
+    /// The key that sorts before all others of a namespace.
+    #[must_use]
+    pub fn first_of(namespace: &str) -> Self {
+        Self {
+            namespace: namespace.to_owned(),
+            name: String::new(),
+        }
+    }
+
     /// The key of a namespaced object.
     pub fn of(object: &impl ResourceExt) -> Self {
         object.meta().into()

@@ -194,7 +194,7 @@ impl Independent<'_> {
         let written = comparison.written;
         self.report().edit = Some(written.edit.clone());
         self.report().dependent = Some(written.dependent.clone());
-        self.report().has_own_values = !comparison.split.secrets.is_empty();
+        self.report().has_own_values = comparison.has_own_values();
         if let Some(waiting) = self.store_all(salt).await {
             return Ok(Some(waiting));
         }

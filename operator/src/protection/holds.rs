@@ -298,19 +298,16 @@ impl Holder<'_> {
             known.running_hook.clone_from(&releases.running_hook);
         });
         let own = pace.peer();
-        let deadline = rollout_of(&self.config.spec).progress_deadline().seconds();
+
         let is_restless = pace.is_restless(&self.snapshot.log);
         let hold = |(source, lack): &(&Source, &Lack)| {
-            let (object, age) = (
-                source.within(&key.namespace),
-                self.inputs.seconds_since(lack.seen_at),
-            );
+            let object = source.within(&key.namespace);
             let change = SharedChange {
                 source: &object,
                 version: &self.sources.content_version(&object),
                 keys: Some(&lack.keys),
-                age: age.cast_signed(),
-                is_overdue: age >= deadline,
+                age: self.inputs.seconds_since(lack.seen_at).cast_signed(),
+                is_overdue: pace.is_overdue(lack.seen_at),
             };
             let hold = (write(source)
                 .and_then(|write| releases.hold(write, self.moment(lack.seen_at))))

@@ -12,7 +12,7 @@ use quorate_judge::{
     Key,
     observed::{TemplateKind, peers::Outcome},
 };
-use quorate_resolve::workload::{origin, uses};
+use quorate_resolve::workload::{origin, pod_of, uses};
 use serde_json::Value;
 
 use crate::{
@@ -97,14 +97,11 @@ async fn list(
 
 /// The sources of which the pods of a workload or CronJob get a changed key.
 fn read_by(object: &Value, sources: &[ChangedSource]) -> Vec<String> {
-    let spec = (object.pointer("/spec/jobTemplate/spec")).unwrap_or(&object["spec"]);
-    let read = uses(&spec["template"])
-        .into_iter()
-        .filter(|(source, usage)| {
-            let mut changed = sources
-                .iter()
-                .filter(|changed| changed.name == source.to_string());
-            changed.any(|changed| changed.keys.iter().any(|key| usage.sees(key)))
-        });
+    let read = uses(pod_of(object)).into_iter().filter(|(source, usage)| {
+        let mut changed = sources
+            .iter()
+            .filter(|changed| changed.name == source.to_string());
+        changed.any(|changed| changed.keys.iter().any(|key| usage.sees(key)))
+    });
     read.map(|(source, _)| source.to_string()).collect()
 }

@@ -26,16 +26,19 @@ pub(super) struct Peers {
     unseen_configs: BTreeSet<Key>,
 }
 
-fn first_of(namespace: &str) -> Key {
-    Key {
-        namespace: namespace.to_owned(),
-        name: String::new(),
-    }
+/// The other configs in the namespace of `own`.
+fn beside<'a, V>(
+    all: &'a BTreeMap<Key, V>,
+    own: &'a Key,
+) -> impl Iterator<Item = (&'a Key, &'a V)> {
+    let from = all.range(Key::first_of(&own.namespace)..);
+    from.take_while(|(key, _)| key.namespace == own.namespace)
+        .filter(move |(key, _)| *key != own)
 }
 
-/// The keys of the others in the namespace of `own`.
-fn beside<'a>(all: &'a BTreeSet<Key>, own: &'a Key) -> impl Iterator<Item = &'a Key> {
-    let from = all.range(first_of(&own.namespace)..);
+/// The same for a set.
+fn keys_beside<'a>(all: &'a BTreeSet<Key>, own: &'a Key) -> impl Iterator<Item = &'a Key> {
+    let from = all.range(Key::first_of(&own.namespace)..);
     from.take_while(|key| key.namespace == own.namespace)
         .filter(move |key| *key != own)
 }
@@ -56,9 +59,7 @@ impl Peers {
         source: &SourceRef,
     ) -> impl Iterator<Item = (&'a Key, &'a Arc<Peer>)> + use<'a> {
         let readers = self.by_source.get(source).into_iter();
-        let from = readers.flat_map(|all| all.range(first_of(&own.namespace)..));
-        from.take_while(|(key, _)| key.namespace == own.namespace)
-            .filter(move |(key, _)| *key != own)
+        readers.flat_map(|all| beside(all, own))
     }
 
     fn replace(&mut self, key: &Key, new: Option<&Arc<Peer>>) {
@@ -89,13 +90,18 @@ fn has_failed(peer: &Peer, source: &SourceRef) -> bool {
 }
 
 impl Inner {
+    /// The other configs of the namespace that name a source, or select it by its labels.
     fn other_referrers<'a>(
         &'a self,
         own: &'a Key,
-        source: &SourceRef,
-    ) -> impl Iterator<Item = &'a Key> + use<'a> {
-        let referrers = self.referrers.get(source).into_iter();
-        referrers.flat_map(|all| beside(all, own))
+        source: &'a SourceRef,
+    ) -> impl Iterator<Item = &'a Key> {
+        let named = self.referrers.get(source).into_iter();
+        let selecting =
+            beside(&self.selected, own).filter(|(_, of)| of.members.contains_key(source));
+        named
+            .flat_map(|all| keys_beside(all, own))
+            .chain(selecting.map(|(key, _)| key))
     }
 
     /// Records a reader, or that the config is none. Returns the configs that need a run.
@@ -191,8 +197,10 @@ impl Store {
     #[must_use]
     pub fn other_readers(&self, own: &Key, source: &SourceRef) -> Others {
         let inner = self.lock();
-        let is_any_other = |all: &BTreeSet<Key>| beside(all, own).next().is_some();
-        let is_shared = inner.other_referrers(own, source).next().is_some();
+        let is_any_other = |all: &BTreeSet<Key>| keys_beside(all, own).next().is_some();
+        // The configs that select by label have no members before their first run.
+        let is_shared =
+            inner.other_referrers(own, source).next().is_some() || inner.selected.contains_key(own);
         Others {
             peers: inner
                 .peers

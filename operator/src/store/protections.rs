@@ -313,11 +313,7 @@ impl Inner {
     }
 
     fn within(&self, namespace: &str) -> impl Iterator<Item = (&Key, &Protector)> {
-        let first = Key {
-            namespace: namespace.to_owned(),
-            name: String::new(),
-        };
-        let from = self.configs.range(first..);
+        let from = self.configs.range(Key::first_of(namespace)..);
         from.take_while(move |(key, _)| key.namespace == namespace)
     }
 

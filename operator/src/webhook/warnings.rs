@@ -9,6 +9,7 @@ use quorate_crds::{Rollout, WorkloadKind, names::PROTECT};
 use quorate_injection::{LABEL, Parameters, wish};
 use quorate_judge::status::short_deadline;
 use quorate_protection::{Level, Settings, pacing};
+use quorate_resolve::workload::pod_of;
 use serde_json::{Value, json};
 
 use super::review::{answer, check_size, parse};
@@ -48,13 +49,6 @@ pub fn review(
     warnings.extend(of_canary(new).filter(|_| protected.contains(&WorkloadKind::Deployment)));
     warnings.extend(of_new_check(new, old));
     Ok(answer(&uid, json!({"allowed": true, "warnings": warnings})))
-}
-
-/// The pod template of a workload. Any other object stands for itself.
-fn pod_of(object: &Value) -> &Value {
-    let paths = ["/spec/template", "/spec/jobTemplate/spec/template"];
-    let template = paths.into_iter().find_map(|path| object.pointer(path));
-    template.unwrap_or(object)
 }
 
 fn annotation<'v>(object: &'v Value, name: &str) -> Option<&'v str> {

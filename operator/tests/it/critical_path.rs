@@ -93,6 +93,19 @@ async fn a_changed_source_adds_one_read() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_next_change_of_a_secret_needs_no_list_either() {
+    let shop = Shop::new();
+    set_base(&shop, SECRETS, "YWFh").await;
+    shop.change("web", |spec| spec["layers"] = base_layer("secretRef"))
+        .await;
+    let _operator = shop.operator().await;
+    // No pod reports, so the lists are made in advance, after each publication.
+    set_base(&shop, SECRETS, "YmJi").await;
+    let calls = calls(&shop, set_base(&shop, SECRETS, "Y2Nj")).await;
+    assert_eq!(calls[..3], ["get base", "post secrets", "put web.quorate"]);
+}
+
 /// Returns a shop with 30 good configs of the ConfigMap `base`, its operator, and their names.
 async fn many_configs() -> (Shop, JoinSet<anyhow::Result<()>>, Vec<String>) {
     let shop = Shop::new();

@@ -183,13 +183,15 @@ impl SourceSnapshot {
                 .unwrap_or_default()
                 .to_owned();
         }
-        let keys = self.content.keys.get(source).into_iter().flatten();
-        let digest = keys
-            .flat_map(|keys| &keys.0)
-            .fold(Sha256::new(), |all, (key, bytes)| {
-                all.chain_update(Sha256::digest(key))
-                    .chain_update(Sha256::digest(bytes))
-            });
+        let named = self.content.keys.get(source).and_then(Option::as_ref);
+        let keys = named.or_else(|| self.content.labelled.get(source)?.keys.as_ref().ok());
+        let digest =
+            keys.into_iter()
+                .flat_map(|keys| &keys.0)
+                .fold(Sha256::new(), |all, (key, bytes)| {
+                    all.chain_update(Sha256::digest(key))
+                        .chain_update(Sha256::digest(bytes))
+                });
         hex(&digest.finalize()[..8])
     }
 
@@ -228,7 +230,7 @@ impl SourceSnapshot {
             .chain(
                 selected
                     .cloned()
-                    .map(|version| (format!("SelectedConfigMaps {}", Key::of(config)), version)),
+                    .map(|version| (quorate_resolve::files_from::selected_name(config), version)),
             )
             .collect()
     }

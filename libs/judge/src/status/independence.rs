@@ -107,7 +107,7 @@ impl Independence {
             dependent: Some(written.dependent.clone()),
             lacks_edit,
             rollback: of_sources.filter(|_| !comparison.is_pinned),
-            has_own_values: !comparison.split.secrets.is_empty(),
+            has_own_values: comparison.has_own_values(),
             unstored: None,
             has_edit_on_its_way: false,
             values: inputs.into_iter().map(value).collect(),

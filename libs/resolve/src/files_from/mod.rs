@@ -195,3 +195,11 @@ fn top_of(path: &str) -> &str {
 fn mode(item: &FilesFrom) -> Option<u32> {
     item.mode.map(|mode| mode.unsigned_abs() & 0o777)
 }
+
+/// The name under which a status has the newest version of the ConfigMaps that a config selects.
+#[must_use]
+pub fn selected_name(config: &DistributedConfig) -> String {
+    let (namespace, name) = (&config.metadata.namespace, &config.metadata.name);
+    let [namespace, name] = [namespace, name].map(|text| text.as_deref().unwrap_or_default());
+    format!("SelectedConfigMaps {namespace}/{name}")
+}

@@ -102,6 +102,15 @@ impl Input {
         }
     }
 
+    /// All objects that it reads now, including those that labels select.
+    #[must_use]
+    pub fn objects<'a>(&'a self, sources: &'a Sources) -> Vec<&'a SourceRef> {
+        match &self.read {
+            Read::Selected(selection) => members(selection, sources).map(|(of, _)| of).collect(),
+            _ => self.object().into_iter().collect(),
+        }
+    }
+
     /// The key or the shared file that it reads, unless it reads all.
     #[must_use]
     pub fn key(&self) -> Option<&str> {

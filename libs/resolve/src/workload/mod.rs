@@ -25,7 +25,7 @@ use crate::{Keys, Problem, ProblemKind, limits::MAX_FILES};
 pub use fields::{FieldChange, field_changes, main_changes};
 pub(crate) use identity::renamed;
 pub use identity::{aligned, without_hash};
-pub use references::{Reference, Source, Use, is_name, references, uses, uses_within};
+pub use references::{Reference, Source, Use, is_name, pod_of, references, uses, uses_within};
 pub use view::View;
 
 /// The most sources of a workload that are read.

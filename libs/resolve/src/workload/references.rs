@@ -83,6 +83,14 @@ pub struct Reference {
     pub usage: Use,
 }
 
+/// The pod template of a workload, a Job or a CronJob. Any other object stands for itself.
+#[must_use]
+pub fn pod_of(object: &Value) -> &Value {
+    let paths = ["/spec/template", "/spec/jobTemplate/spec/template"];
+    let template = paths.into_iter().find_map(|path| object.pointer(path));
+    template.unwrap_or(object)
+}
+
 /// The sources of a pod or a pod template, and how it uses each.
 #[must_use]
 pub fn uses(pod: &Value) -> BTreeMap<Source, Use> {

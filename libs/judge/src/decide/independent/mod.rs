@@ -126,6 +126,12 @@ impl Comparison<'_> {
         self.written.edit != self.published.edit
     }
 
+    /// Whether a Secret or an independent source has a new value that is not bound to that edit.
+    #[must_use]
+    pub fn has_own_values(&self) -> bool {
+        !self.split.secrets.is_empty()
+    }
+
     /// Whether a choice has that edit.
     #[must_use]
     pub fn brings_edit(&self, choice: &Choice) -> bool {

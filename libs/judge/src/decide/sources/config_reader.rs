@@ -20,7 +20,10 @@ use super::{
 use crate::{
     decide::{
         facts::{Desired, RestartOutcome, RolloutInputs, Times, Turn, rollout_of, shared_digest},
-        pods::{Stage, Victims, stage::down_for},
+        pods::{
+            self, Stage, Victims,
+            stage::{down_for, running_for},
+        },
         verdict::good::good_revisions,
     },
     observed::{
@@ -49,7 +52,7 @@ impl SharedReads {
         }
         let mut reads = BTreeMap::<SourceRef, Option<BTreeSet<String>>>::new();
         for input in Input::all(config).iter().filter(|of| of.belongs_to_edit()) {
-            if let Some(object) = input.object() {
+            for object in input.objects(&sources.content) {
                 let keys = reads
                     .entry(object.clone())
                     .or_insert_with(|| Some(BTreeSet::new()));
@@ -264,7 +267,9 @@ impl ConfigReader<'_> {
 
     /// Whether the change may be what the failing pods need.
     fn is_in_trouble(&self) -> bool {
+        let starts = pods::starts(&rollout_of(&self.config.spec), self.head, self.inputs);
         let fails = |pod: &&Pod| match Stage::of(pod) {
+            Stage::Starting => running_for(pod) >= starts.expected(pod),
             Stage::Unready => down_for(pod) >= Times::GRACE,
             stage => matches!(stage, Stage::Crashing | Stage::Uncreatable),
         };

@@ -115,6 +115,12 @@ impl Pace<'_> {
         }
     }
 
+    /// Whether a change that was first seen at this time has waited long enough for other readers.
+    #[must_use]
+    pub fn is_overdue(&self, seen_at: Timestamp) -> bool {
+        self.inputs.seconds_since(seen_at) >= rollout_of(self.spec).progress_deadline().seconds()
+    }
+
     fn risk(&self) -> Risk {
         match self.workload.state.succession {
             Succession::Surge => Risk::SurplusPod,

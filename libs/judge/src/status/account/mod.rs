@@ -191,6 +191,7 @@ impl Builder<'_> {
         let (summary, clause): (_, &str) = match (reading.state, reading.about) {
             _ if let Some(detail) = reading.detail => match detail {
                 Detail::NoFiles => ("without files", "there are no files yet"),
+                Detail::AwaitsReader => ("change waiting", &about("is waiting")),
                 Detail::AwaitsCopies => ("waiting for its first copies", "the pods have no copies yet"),
                 Detail::HasStrays => ("pods are outdated", "pods may run other content than was deployed"),
                 Detail::Degraded => ("some pods are unhealthy", "some pods are unhealthy"),

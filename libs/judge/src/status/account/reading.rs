@@ -25,6 +25,8 @@ pub(super) enum About {
 pub(super) enum Detail {
     /// The config has yet to get its first files.
     NoFiles,
+    /// Another reader tries the config's change first.
+    AwaitsReader,
     /// The workload has yet to get its first copies.
     AwaitsCopies,
     /// Pods without copies run other content.

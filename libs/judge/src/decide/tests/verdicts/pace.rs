@@ -1,7 +1,7 @@
 //! When changes come too fast.
 
 use super::*;
-use crate::decide::sources::pace::Pace;
+use crate::{decide::sources::pace::Pace, observed::peers::Outcome};
 
 fn with_pace<T>(shop: &Shop, ask: impl Fn(Pace<'_>) -> T) -> T {
     ask(Pace {
@@ -10,6 +10,35 @@ fn with_pace<T>(shop: &Shop, ask: impl Fn(Pace<'_>) -> T) -> T {
         workload: &shop.workload,
         inputs: &shop.inputs(),
     })
+}
+
+#[test]
+fn a_workload_waits_for_another_reader_until_its_deadline() {
+    let shop = Shop::new(Surge, 1).with(&[NEW]).after(9000);
+    for (age, expected) in [(599, false), (600, true)] {
+        let seen_at = Timestamp::from_second(shop.now - age).unwrap();
+        assert_eq!(with_pace(&shop, |pace| pace.is_overdue(seen_at)), expected);
+    }
+}
+
+#[test]
+fn the_other_readers_wait_between_a_rollback_and_its_blame() {
+    let source = quorate_resolve::workload::origin("configmap/web")
+        .unwrap()
+        .0;
+    let outcome = |parts: &[&str]| {
+        let mut shop = rolled_back(Shop::new(Surge, 1), FailedStarts(2));
+        for rejection in &mut shop.head.rollout_state.health.rejections {
+            rejection.parts = parts.iter().map(ToString::to_string).collect();
+        }
+        with_pace(&shop, |pace| pace.outcome_of_rejected(&source))
+    };
+    assert_eq!(outcome(&[]), Outcome::Baking);
+    assert_eq!(outcome(&["configmap/web@1"]), Outcome::Failed);
+    assert_eq!(
+        outcome(&["configmap/web@1", "secret/db@1"]),
+        Outcome::Untried
+    );
 }
 
 #[test]

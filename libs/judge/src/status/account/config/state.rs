@@ -65,7 +65,7 @@ pub(super) fn read(
         Reason::RolloutProgressing
             if facts.progress.is_some_and(|of| of.awaited_reader.is_some()) =>
         {
-            tried(State::Waiting, "", None)
+            tried(State::Waiting, "", None).with(Detail::AwaitsReader)
         }
         Reason::RolloutProgressing if facts.snapshot.is_active() => {
             // The first pod of a release has no files yet when its step begins.
