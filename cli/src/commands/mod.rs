@@ -30,4 +30,5 @@ pub mod rollout_control;
 mod search;
 pub mod status;
 pub mod version;
+mod waiting_change;
 pub mod watch;

@@ -3,17 +3,15 @@
 //! The annotations of the first three name a revision, so that a late one has no effect on the next
 //! rollout.
 
-use std::time::Duration;
-
 use kube::ResourceExt;
-use quorate_crds::{
-    CandidateStatus, DistributedConfig, Phase, RollbackCause, Strategy, WorkloadAction, names,
-};
-use tokio::time::{Instant, sleep};
+use quorate_crds::{CandidateStatus, DistributedConfig, Phase, Strategy, WorkloadAction, names};
 
 use crate::{
     account::{self, Subject, view::describe_rollout},
-    commands::watch::{self, ConfigTarget},
+    commands::{
+        waiting_change::{end_wait, waiting_candidate},
+        watch::{self, ConfigTarget},
+    },
     exit::{CliError, Exit, Result},
     goal::{Goal, baking_revision},
     intent::{AppliedChange, Intent},
@@ -23,9 +21,6 @@ use crate::{
     printer::ActionResult,
     revision_store::{self, HeadAnnotations},
 };
-
-/// How long the operator has to begin a trial that is to be skipped.
-const RETRY_PATIENCE: Duration = Duration::from_secs(20);
 
 /// An action on the candidate of a rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,43 +102,6 @@ async fn control_candidate(
         (_, None) => Goal::Finished,
     };
     report(target, change, goal, follow).await
-}
-
-/// Has a change tried that another reader keeps from the pods, so that there is one to promote.
-async fn end_wait(target: ConfigTarget<'_>, seen: DistributedConfig) -> Result<DistributedConfig> {
-    let ConfigTarget { cluster, name, .. } = target;
-    let is_tried = |config: &DistributedConfig| {
-        (config.status.as_ref())
-            .is_some_and(|of| of.candidate.is_some() || baking_revision(of).is_some())
-    };
-    let subject =
-        Subject::of(&seen).filter(|of| of.offers(WorkloadAction::Retry) && !is_tried(&seen));
-    let Some(subject) = subject else {
-        return Ok(seen);
-    };
-    let head = revision_store::head_annotations(cluster, name)
-        .await?
-        .unwrap_or_default();
-    let state = &head.rollout_state;
-    let is_untried = match &state.rolled_back {
-        Some(last) => state.rollback_cause(last) == RollbackCause::Elsewhere,
-        None => subject.workload.is_some() && stopped(&seen).is_some(),
-    };
-    if !is_untried {
-        return Ok(seen);
-    }
-    second_try_intent(&seen, &head)?
-        .apply(cluster, name)
-        .await?;
-    let end = Instant::now() + RETRY_PATIENCE;
-    loop {
-        let config = cluster.config(name).await?;
-        let revision = config.status.as_ref().and_then(|status| status.revision);
-        if is_tried(&config) || revision != subject.revision || Instant::now() >= end {
-            return Ok(config);
-        }
-        sleep(RETRY_PATIENCE / 100).await;
-    }
 }
 
 /// Acts on the rollout that the user has seen.
@@ -329,16 +287,8 @@ pub(super) fn second_try_intent(
     Ok(intent)
 }
 
-/// The revision of a candidate that another reader tries first.
-fn waiting_candidate(config: &DistributedConfig) -> Option<i64> {
-    let candidate = config.status.as_ref()?.candidate.as_ref()?;
-    let account = Subject::of(config)?.account;
-    let waits = candidate.total == 0 && account.actions.contains(&WorkloadAction::Retry);
-    waits.then_some(candidate.revision)
-}
-
 /// The published revision and what a retry does, if something has stopped without a rollback.
-fn stopped(config: &DistributedConfig) -> Option<(i64, String)> {
+pub(super) fn stopped(config: &DistributedConfig) -> Option<(i64, String)> {
     let status = config.status.as_ref()?;
     let (revision, is_protected) = (status.revision?, config.spec.workload.is_some());
     let has_reason = |reason| {

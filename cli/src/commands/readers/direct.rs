@@ -8,8 +8,7 @@ use kube::{
     api::{ApiResource, DynamicObject, ListParams},
 };
 use quorate_crds::names::CRON_JOB_RECIPE;
-use quorate_resolve::workload::uses;
-use serde_json::Value;
+use quorate_resolve::workload::{pod_of, uses};
 
 use crate::{cluster::Cluster, protection};
 
@@ -48,9 +47,7 @@ async fn of_kind(cluster: &Cluster, namespace: &str, kind: &ApiResource) -> Vec<
     let params = ListParams::default();
     let listed = crate::cluster::call(&format!("list {}", kind.plural), api.list(&params)).await;
     let reader = |object: DynamicObject| {
-        let spec: &Value =
-            (object.data.pointer("/spec/jobTemplate/spec")).unwrap_or(&object.data["spec"]);
-        let maps = uses(&spec["template"])
+        let maps = uses(pod_of(&object.data))
             .into_keys()
             .filter(|source| !source.is_secret);
         DirectReader {

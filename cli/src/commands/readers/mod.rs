@@ -37,12 +37,21 @@ async fn read_edit(cluster: &Cluster, name: &str) -> Result<Edit> {
     let map = call(&format!("get {source}"), maps.get_metadata_opt(name)).await?;
     let map = map.ok_or_else(|| CliError::not_found(format!("{source} does not exist")))?;
     let version = map.resource_version().unwrap_or_default();
-    Ok(Edit { source, version })
+    let labels = map.labels().clone();
+    Ok(Edit {
+        source,
+        version,
+        labels,
+    })
 }
 
 async fn read_report(cluster: &Cluster, edit: &Edit) -> Result<Report> {
     let view = |config| Reader::of(&config, edit);
-    let readers = list_views(&cluster.configs(), &ListParams::default(), view).await?;
+    let mut readers = list_views(&cluster.configs(), &ListParams::default(), view).await?;
+    let unreadable = readers
+        .has_unreadable
+        .then(|| Reader::unreadable("(not listed)"));
+    readers.readable.extend(unreadable);
     let direct = direct::list(cluster, &cluster.namespace).await;
     Ok(Report::new(edit, readers.readable, &direct))
 }
@@ -142,11 +151,13 @@ async fn follow(
             }
             Err(_) => continue,
         };
-        if let Some(config) = raw.and_then(|raw| raw.parse().ok()) {
-            let (name, reader) = (
-                config.name_any(),
-                Reader::of(&config, edit).filter(|_| exists),
-            );
+        if let Some(raw) = raw {
+            let name = raw.identity().name.clone().unwrap_or_default();
+            let reader = match raw.parse() {
+                _ if !exists => None,
+                Ok(config) => Reader::of(&config, edit),
+                Err(_) => Some(Reader::unreadable(&name)),
+            };
             let known = readers.get(&name).map(Reader::line);
             let news = reader
                 .as_ref()

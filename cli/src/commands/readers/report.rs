@@ -2,7 +2,11 @@
 
 use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, WorkloadState};
-use quorate_resolve::{SourceRef, Sources, references};
+use quorate_resolve::{
+    SourceRef, Sources,
+    files_from::{Labels, selected_name, selections},
+    references,
+};
 use serde::Serialize;
 
 use super::direct::{DirectReader, cron_job_note};
@@ -20,6 +24,7 @@ use crate::{
 pub struct Edit {
     pub source: SourceRef,
     pub version: String,
+    pub labels: Labels,
 }
 
 /// A config or a protected workload that reads it.
@@ -40,8 +45,13 @@ impl Reader {
     /// Returns `None` if the config does not read the ConfigMap.
     pub fn of(config: &DistributedConfig, edit: &Edit) -> Option<Self> {
         let (status, source) = (config.status.as_ref(), edit.source.to_string());
-        let observed = status.and_then(|status| status.observed_sources.get(&source));
-        if observed.is_none() && !references(config, &Sources::default()).contains(&edit.source) {
+        let mut all = selections(config).unwrap_or_default().into_iter();
+        let is_selected = all.any(|selection| selection.selects(&edit.source, &edit.labels));
+        let version_of = |name: &String| status?.observed_sources.get(name);
+        let observed = version_of(&source)
+            .or_else(|| version_of(&selected_name(config)).filter(|_| is_selected));
+        let is_named = || references(config, &Sources::default()).contains(&edit.source);
+        if observed.is_none() && !is_selected && !is_named() {
             return None;
         }
         let (view, subject) = (StatusView::of(config), Subject::of(config));
@@ -80,6 +90,19 @@ impl Reader {
             state,
             message,
         })
+    }
+
+    /// Stands for a config that the plugin cannot parse. It may be a reader, and the operator
+    /// cannot give it the edit.
+    pub fn unreadable(name: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            argument: name.to_owned(),
+            outcome: ConfigOutcome::Failed,
+            state: "unreadable".to_owned(),
+            message: "it may lack the edit; `kubectl quorate status` says what is wrong with it"
+                .to_owned(),
+        }
     }
 
     /// Whether it has the edit, or is not going to get it by itself.
@@ -166,5 +189,24 @@ impl Report {
             + "\n"
             + &table(style, &["READER", "STATE", "MESSAGE"], &rows)
             + &notes.collect::<String>()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_resolve::workload::origin;
+
+    use super::*;
+
+    #[test]
+    fn an_unreadable_config_is_no_success() {
+        let edit = Edit {
+            source: origin("configmap/shared").unwrap().0.within("shop"),
+            version: "1".into(),
+            labels: Labels::new(),
+        };
+        let report = Report::new(&edit, vec![Reader::unreadable("cart")], &[]);
+        assert_eq!(report.exit(), Exit::Failed);
+        assert!(report.text(Style::default()).contains("in 0 of 1 reader"));
     }
 }
