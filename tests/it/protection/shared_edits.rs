@@ -29,7 +29,7 @@ fn reader_spec(name: &str, bake: &str, more: &str) -> String {
 async fn checking_pod(env: &TestEnv<'_>, name: &str) -> Program {
     let (check, tries) = (env.path(&format!("check-{name}")), env.path("tries"));
     let script = format!(
-        "#!/bin/sh\nmode=$(cat \"$QUORATE_STAGED/mode\")\necho \"$mode {name}\" >>{}\n\
+        "#!/bin/sh\nmode=$(cat \"$QUORATE_STAGED\"/*mode)\necho \"$mode {name}\" >>{}\n\
          [ \"$mode\" != bad ] && [ \"$mode\" != {name} ]\n",
         tries.display()
     );
@@ -215,6 +215,35 @@ async fn a_workloads_verdict_holds_configs_and_takes_back_one_without_pods() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn configs_that_select_the_map_by_label_take_turns_too() {
+    let fixture = fixture().await;
+    let env = with_sources(&fixture.cluster);
+    let mut sidecars = configs(&env, &numbered(1), "").await;
+    for name in ["app-10", "app-11"] {
+        sidecars.push(checking_pod(&env, name).await);
+        let spec = reader_spec(name, "1s", "").replace(
+            "configMapRef: {name: web}",
+            "configMaps: {selector: {matchLabels: {dashboard: '1'}}}",
+        );
+        env.apply(&env.config(name, &spec));
+        env.until(name, "its pod's report", |config| {
+            config["status"]["pods"]["applied"] == 1
+        })
+        .await;
+    }
+    for (mode, expected, count) in [("bad", 3, 0), ("better", 0, 3)] {
+        set_mode(&env, mode);
+        let (code, text) = plugin(&env, "watch configmap/web --timeout 60s");
+        assert_eq!(code, expected, "{text}");
+        assert!(
+            text.contains(&format!("in effect in {count} of 3 readers")),
+            "{text}"
+        );
+    }
+    assert_eq!(tried(&env, "bad"), ["app-00"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_password_passes_a_waiting_edit() {
     let fixture = fixture().await;
     let env = with_sources(&fixture.cluster);
@@ -228,6 +257,7 @@ async fn a_password_passes_a_waiting_edit() {
     set_mode(&env, "risky");
     let waits = |config: &Value| config["status"]["account"]["state"] == "Waiting";
     let config = env.until("app-00", "the wait", waits).await;
+    assert_eq!(config["status"]["account"]["summary"], "change waiting");
     // A Secret that is written with the edit would stay with it.
     let edited = config["status"]["account"]["since"]
         .as_str()

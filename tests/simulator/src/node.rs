@@ -31,7 +31,10 @@ use quorate_testing::history::{Event, Files, annotation, meta};
 use serde_json::{Value, json};
 use tokio::{task::JoinSet, time::sleep};
 
-use crate::{cluster::NAMESPACE, dice, link::Link, probes, trace::Trace, world::World};
+use crate::{
+    cluster::NAMESPACE, dice, link::Link, probes, scenarios::protection::kubelet, trace::Trace,
+    world::World,
+};
 
 static OPTIONS: LazyLock<Options> = LazyLock::new(|| {
     Options::parse_from([
@@ -54,6 +57,9 @@ pub const NEEDS: &str = "needs";
 
 /// The annotation of such a pod whose reload hook refuses files without that key.
 pub const HOOK: &str = "quorate.io/notify-command";
+
+/// The annotation with the config of a pod's sidecar, unless that is `web`.
+pub const READS: &str = "reads";
 
 /// While a file of this name exists, all reload hooks refuse all files.
 pub const BROKEN_HOOKS: &str = "broken-hooks";
@@ -156,7 +162,7 @@ impl World {
             });
             for pod in world.list("Pod").iter().filter(|pod| is_live(pod)) {
                 let name = meta(pod, "name");
-                if world.is_out_of_reach(pod) {
+                if world.is_out_of_reach(pod) || kubelet::reads_variables(pod) {
                     continue;
                 }
                 if !sidecars.contains_key(name) && dice::chance(0.6) {
@@ -203,7 +209,9 @@ impl World {
     fn start_sidecar(&mut self, pod: &Value) -> Link {
         let (name, uid, pin) = (meta(pod, "name"), meta(pod, "uid"), pin(pod));
         let label = |key: &str| pod["metadata"]["labels"][key].as_str().map(str::to_owned);
+        let config = annotation(pod, READS).unwrap_or("web").to_owned();
         let options = Options {
+            config: vec![config.clone()],
             directory: name.into(),
             pod_name: name.to_owned(),
             pod_uid: uid.to_owned(),
@@ -238,11 +246,20 @@ impl World {
             let context = ConfigContext {
                 shared: Arc::clone(&shared),
                 client: reads.client(&link),
-                config: "web".to_owned(),
+                config: config.clone(),
             };
             let mut tasks = JoinSet::new();
-            tasks.spawn(probes::run(link.clone(), shared, reads));
-            quorate_sidecar::start(context, SimDisk { link, pin, trouble }, &mut tasks);
+            tasks.spawn(probes::run(link.clone(), config.clone(), shared, reads));
+            quorate_sidecar::start(
+                context,
+                SimDisk {
+                    link,
+                    config,
+                    pin,
+                    trouble,
+                },
+                &mut tasks,
+            );
             tasks.join_all().await;
         })
     }
@@ -333,6 +350,7 @@ impl Database {
 /// change what it sees.
 struct SimDisk {
     link: Link,
+    config: String,
     pin: Option<i64>,
     trouble: Trouble,
 }
@@ -350,16 +368,16 @@ impl SimDisk {
     }
 
     fn observe(&self) {
-        let pod = self.link.name().to_owned();
-        if is_switching(&pod) {
+        let (pod, config) = (self.link.name().to_owned(), self.config.clone());
+        if is_switching(&pod, &config) {
             return;
         }
-        let (read, pin) = (read_set(&pod), self.pin);
+        let (read, pin) = (read_set(&pod, &config), self.pin);
         self.link.tell(move |world| {
             let files = Files {
                 set: read.map(|(set, bundle)| (set.revision, hash_of(world, &set, bundle))),
                 pod,
-                config: "web".to_owned(),
+                config,
                 pin,
             };
             if world.trace.files_of(&files.pod) != files.set.as_ref() {
@@ -370,21 +388,21 @@ impl SimDisk {
     }
 }
 
-fn manifest(pod: &str) -> Option<FileSet> {
-    let path = PathBuf::from(pod).join("..store.web/..data/..manifest.json");
+fn manifest(pod: &str, config: &str) -> Option<FileSet> {
+    let path = PathBuf::from(pod).join(format!("..store.{config}/..data/..manifest.json"));
     serde_json::from_slice(&fs::read(path).ok()?).ok()
 }
 
 /// Whether the application's directory has yet to follow the sidecar's store. The name of its
 /// folder has the start of a hash.
-fn is_switching(pod: &str) -> bool {
-    let shown = fs::read_link(PathBuf::from(pod).join("web/..data")).unwrap_or_default();
+fn is_switching(pod: &str, config: &str) -> bool {
+    let shown = fs::read_link(PathBuf::from(pod).join(config).join("..data")).unwrap_or_default();
     let digest = shown
         .to_string_lossy()
         .rsplit('.')
         .nth(1)
         .map(str::to_owned);
-    manifest(pod).is_some_and(|set| digest.is_none_or(|digest| !set.hash.contains(&digest)))
+    manifest(pod, config).is_some_and(|set| digest.is_none_or(|digest| !set.hash.contains(&digest)))
 }
 
 /// Returns the hash of these files, with the salt of the content that the set claims to be.
@@ -396,8 +414,11 @@ fn hash_of(world: &World, set: &FileSet, mut bundle: Bundle) -> String {
 }
 
 /// Returns the set, and the bytes that are really there.
-fn read_set(pod: &str) -> Option<(FileSet, Bundle)> {
-    let (folder, set) = (PathBuf::from(pod).join("web/..data"), manifest(pod)?);
+fn read_set(pod: &str, config: &str) -> Option<(FileSet, Bundle)> {
+    let (folder, set) = (
+        PathBuf::from(pod).join(config).join("..data"),
+        manifest(pod, config)?,
+    );
     let mut bundle = Bundle::default();
     for file in &set.files {
         let bytes = fs::read(folder.join(&file.path)).ok()?;

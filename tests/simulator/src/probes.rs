@@ -63,7 +63,7 @@ impl Reads {
     }
 }
 
-pub async fn run(link: Link, shared: Arc<Shared>, reads: Reads) {
+pub async fn run(link: Link, config: String, shared: Arc<Shared>, reads: Reads) {
     let (started, mut was_ready) = (now(), false);
     loop {
         sleep(Duration::from_secs(1)).await;
@@ -71,7 +71,7 @@ pub async fn run(link: Link, shared: Arc<Shared>, reads: Reads) {
         was_ready |= is_ready;
         // An application opens its files by their links, and not in `..data`.
         let mut files = ["app.json", "app.env"]
-            .map(|file| format!("{link:?}/web/{file}"))
+            .map(|file| format!("{link:?}/{config}/{file}"))
             .into_iter();
         if let Some(missing) = files.find(|file| is_ready && !Path::new(file).exists()) {
             let wrong = Err(format!("ready without {missing} at {:?}", now()));

@@ -25,7 +25,7 @@ use crate::{
 
 const QUIET: Duration = Duration::from_secs(12);
 const DEADLINE: Duration = Duration::from_secs(600);
-const OBSERVATION: Duration = Duration::from_secs(660);
+pub const OBSERVATION: Duration = Duration::from_secs(660);
 const BAD: [&str; 4] = ["crashes", "hangs", "crashes late", "leaks"];
 
 /// The workload, and what its people know.
@@ -154,7 +154,9 @@ pub fn settings_of(world: &World, pod: &Value) -> Value {
 
 fn created_pods(world: &World) -> impl Iterator<Item = &Value> {
     let creations = world.trace.of("Pod").filter(|write| write.before.is_null());
-    creations.map(|write| &*write.after)
+    creations
+        .map(|write| &*write.after)
+        .filter(|pod| kubelet::reads_variables(pod))
 }
 
 /// Checks that the copies of a new pod exist, and are those of all pods of its version.

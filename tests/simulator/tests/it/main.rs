@@ -104,6 +104,25 @@ fn the_first_seeds_of_shared_configs_keep_all_promises() {
 }
 
 #[test]
+fn the_first_seeds_of_readers_keep_all_promises() {
+    let summary = simulate("--from 502 --seeds 3")
+        + &simulate("--from 507 --seeds 1")
+        + &simulate("--from 537 --seeds 1");
+    for happened in [
+        "workloads that went first",
+        "configs that went first",
+        "readers of a shared file",
+        "restarts during a shared edit",
+        "waits that ran out",
+        "waits skipped for failing pods",
+        "waits skipped for earlier content",
+        "waits skipped for another config",
+    ] {
+        assert!(summary.contains(happened), "no {happened}: {summary}");
+    }
+}
+
+#[test]
 fn the_first_seeds_of_deploys_keep_all_promises() {
     let summary = simulate("--from 840 --seeds 40");
     for happened in [

@@ -40,6 +40,11 @@ pub fn sources(world: &World, pod: &Value) -> [Value; 2] {
     .map(|(kind, of)| world.get(kind, of["name"].as_str().unwrap())["data"].clone())
 }
 
+/// Returns whether this kubelet runs a pod. The others have a sidecar.
+pub fn reads_variables(pod: &Value) -> bool {
+    pod["spec"]["containers"][0]["envFrom"].is_array()
+}
+
 pub fn image(pod: &Value) -> &str {
     pod["spec"]["containers"][0]["image"].as_str().unwrap()
 }
@@ -48,7 +53,7 @@ pub fn start(world: &mut World) {
     let mut containers = BTreeMap::<String, Container>::new();
     world.control(move |world| {
         for pod in world.list("Pod") {
-            if world.is_out_of_reach(&pod) {
+            if world.is_out_of_reach(&pod) || !reads_variables(&pod) {
                 continue;
             }
             let container = containers.entry(meta(&pod, "uid").to_owned()).or_default();
