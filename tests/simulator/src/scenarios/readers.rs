@@ -21,9 +21,10 @@ use super::{
         controller::{Controller, Delivery, Shape, own_pods},
         kubelet, settings_of,
     },
+    sharing::published,
 };
 use crate::{
-    checks::{PASSWORD, values},
+    checks::PASSWORD,
     cluster::wall,
     dice,
     faults::FaultProfile,
@@ -118,14 +119,6 @@ fn edit_extra(world: &mut World) {
     );
 }
 
-fn published(world: &World, config: &str) -> Value {
-    let name = names::head_name(config);
-    let write = world.trace.of("Secret").rfind(|write| write.name() == name);
-    write
-        .and_then(|write| write.content.as_ref())
-        .map_or_default(values)
-}
-
 fn after_loss_of_readiness(pod: &Value) -> Value {
     let conditions = ["Ready", "ContainersReady"].map(|type_| {
         json!({"type": type_, "status": "False", "lastTransitionTime": format!("{:.0}", wall())})
@@ -186,7 +179,6 @@ impl Platform {
             "RollingUpdate"
         };
         let workload = json!({
-
             "spec": {"replicas": 2, "selector": {"matchLabels": labels}, "strategy": {"type": strategy},
                      "template": {"metadata": {"labels": labels}, "spec": {"containers": [container("first")]}}},
         });
@@ -262,16 +254,11 @@ impl Platform {
         Ok(())
     }
 
-    fn expect_arrival(&mut self, world: &mut World, settings: Value) {
-        self.good = [self.good[1].clone(), settings];
+    fn good_edit(&mut self, world: &mut World) {
+        self.good = [self.good[1].clone(), edit(world, "good")];
         world.settle("shared-edit-arrives", QUIET, |world| {
             self.all_have_good_settings(world)
         });
-    }
-
-    fn good_edit(&mut self, world: &mut World) {
-        let settings = edit(world, "good");
-        self.expect_arrival(world, settings);
     }
 
     /// One reader tries an edit with which all would fail, whatever happens afterwards.

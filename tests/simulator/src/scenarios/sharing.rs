@@ -164,7 +164,8 @@ fn toggle_pin(world: &mut World, name: &str) {
         .apply(name, json!({"spec": {"pin": pin}}));
 }
 
-fn published(world: &World, config: &str) -> Value {
+/// Returns the values that a config has published last.
+pub fn published(world: &World, config: &str) -> Value {
     let name = names::head_name(config);
     let write = world.trace.of("Secret").rfind(|write| write.name() == name);
     write
