@@ -12,6 +12,10 @@ use super::{
 };
 use crate::{Register, lock::observer_ttl};
 
+/// How long the creation of a lock waits for its slowest member. A grant can do without that
+/// member, so the time limit of one call is too short for it.
+const CREATION_LIMIT: Duration = Duration::from_secs(5);
+
 /// What a read of all members showed.
 struct Survey<'a, R: Register<State = MemberState>> {
     /// The members that replied.
@@ -79,6 +83,19 @@ impl<R: Register<State = MemberState>> RedLock<R> {
     /// [`RedLockError::Exists`] if a member has granted the lock, and [`RedLockError::NoMajority`]
     /// unless all members are reachable.
     pub async fn create(&self) -> Result<(), RedLockError> {
+        let clock = &self.0.session.clock;
+        let deadline = clock.now() + CREATION_LIMIT;
+        loop {
+            match self.create_missing().await {
+                Err(RedLockError::NoMajority { .. }) if clock.now() < deadline => {
+                    sleep(LONGEST_WAIT).await;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    async fn create_missing(&self) -> Result<(), RedLockError> {
         let (inner, survey) = (&self.0, self.0.survey().await);
         if let Some((member, _)) = survey.snapshots.iter().find(|(_, one)| one.token > 0) {
             return Err(RedLockError::Exists {

@@ -88,6 +88,21 @@ async fn redlock_has_one_holder_and_rising_tokens() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_creation_waits_for_a_late_member() {
+    for (seconds, is_created) in [(2, true), (20, false)] {
+        let clusters = clusters(3);
+        clusters[2].set_down(true);
+        let comes_back = async {
+            sleep(Duration::from_secs(seconds)).await;
+            clusters[2].set_down(false);
+        };
+        let lock = lock(&clusters, "a");
+        let (created, ()) = tokio::join!(lock.create(), comes_back);
+        assert_eq!(created.is_ok(), is_created, "{created:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn redlock_survives_the_loss_of_a_minority_only() {
     let clusters = clusters(5);
     let lock = lock(&clusters, "a");
