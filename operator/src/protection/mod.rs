@@ -27,6 +27,7 @@ use std::time::Duration;
 
 use quorate_crds::DistributedConfig;
 use quorate_judge::{Key, Reason, observed::ShownVerdict};
+use serde_json::{Value, json};
 
 pub use self::{
     events::tell_sources,
@@ -61,6 +62,17 @@ pub fn refusal(store: &Store, config: &DistributedConfig) -> Option<String> {
         "the config {} protects {workload} already: delete one of the two",
         first.name
     ))
+}
+
+/// The JSON patch that has the effect of a merge patch.
+fn operations(workload: &Value, patch: &Value) -> Vec<Value> {
+    let mut merged = workload.clone();
+    json_patch::merge(&mut merged, patch);
+    let difference = json_patch::diff(workload, &merged);
+    difference
+        .iter()
+        .map(|operation| json!(operation))
+        .collect()
 }
 
 /// Whether the status of a config says that its pods fail, as it does during a halt.

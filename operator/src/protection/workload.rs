@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use kube::{
     Api, Client,
     api::{DynamicObject, GetParams, ListParams, Patch, PatchParams},
-    core::Request,
+    core::{Request, Status},
 };
 use quorate_client::{ApiError, found};
 use quorate_crds::WorkloadRef;
@@ -13,7 +13,7 @@ use quorate_judge::observed::{ObservedWorkload, TemplateKind, TemplateVersion};
 use quorate_protection::pacing;
 use serde_json::{Value, json};
 
-use super::{parse, record};
+use super::{operations, parse, record};
 use crate::api::{call, of_kind};
 
 /// The most versions of a template that are kept, those with pods and the newest first.
@@ -142,14 +142,41 @@ impl Workload<'_> {
         Ok(all.into_iter().map(|(_, version)| version).collect())
     }
 
-    /// Merges a patch into the workload, unless that has changed since it was read.
+    /// Merges a patch into the workload, unless its spec has changed since it was read. Its status
+    /// may have changed, since a busy controller writes that many times in a second.
     pub async fn patch(&self, read: &ObservedWorkload, patch: Value) -> Result<(), ApiError> {
-        let written = self.send(&Patch::Merge(if_unchanged(read, patch))).await?;
+        let mut all = vec![
+            json!({"op": "test", "path": "/metadata/uid", "value": read.state.uid}),
+            json!({"op": "test", "path": "/metadata/generation", "value": read.generation}),
+        ];
+        all.extend(operations(&self.get_unchanged(read).await?, &patch));
+        let patch = Patch::Json(serde_json::from_value(all.into()).unwrap_or_default());
+        let sent = self.send(&patch).await;
+        // A test that fails has the same code as a write that a policy refuses.
+        if sent.as_ref().is_err_and(|error| error.code() == Some(422)) {
+            self.get_unchanged(read).await?;
+        }
+        let written = sent?;
         let written = parse::workload(self.reference, &written, read.template_seen_at);
         match written.and_then(|written| written.managed_entry) {
             Some(entry) => self.disown(entry).await,
             None => Ok(()),
         }
+    }
+
+    /// Reads the workload again. Fails with a conflict if it has another spec by now.
+    async fn get_unchanged(&self, read: &ObservedWorkload) -> Result<Value, ApiError> {
+        let stored = self.get_json().await?.filter(|stored| {
+            let metadata = &stored["metadata"];
+            metadata["uid"] == read.state.uid && metadata["generation"] == read.generation
+        });
+        stored.ok_or_else(|| {
+            let conflict = Status::failure("it has changed since it was read", "Conflict");
+            ApiError {
+                call: format!("patch {}", self.reference),
+                cause: kube::Error::Api(conflict.with_code(409).boxed()).into(),
+            }
+        })
     }
 
     /// Removes the operator's entry from `managedFields`. With it, a release that sets
@@ -235,5 +262,54 @@ fn follow_controller(workload: &ObservedWorkload, versions: &mut [TemplateVersio
         if version.template == chosen.template {
             version.template = workload.template.clone();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_crds::{WorkloadKind, names::STAMP};
+    use quorate_testing::api_server::ApiServer;
+
+    use super::*;
+
+    const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/shop/deployments";
+
+    /// Stamps a Deployment that gets this edit just before each write of the operator.
+    async fn stamp_after(edit: fn(&mut Value)) -> (Option<u16>, Value) {
+        let (server, path) = (ApiServer::default(), format!("{DEPLOYMENTS}/web"));
+        let template = json!({"metadata": {"labels": {"app": "web"}}});
+        let web =
+            json!({"metadata": {"name": "web", "generation": 1}, "spec": {"template": template}});
+        server.put(DEPLOYMENTS, web);
+        let api = Workload {
+            client: &server.client(),
+            namespace: "shop",
+            reference: &WorkloadRef {
+                kind: WorkloadKind::Deployment,
+                name: "web".into(),
+            },
+        };
+        let read = api.get(Timestamp::UNIX_EPOCH).await.unwrap().unwrap();
+        let (other, edited) = (server.clone(), path.clone());
+        server.inject_faults(move |call| {
+            if call.method == http::Method::PATCH {
+                other.edit(&edited, edit);
+            }
+            None
+        });
+        let written = api.patch(&read, pacing::patch(Some("7"), None, None)).await;
+        let stored = server.get(&path).unwrap();
+        let stamp = &stored["spec"]["template"]["metadata"]["annotations"][STAMP];
+        (written.err().and_then(|error| error.code()), stamp.clone())
+    }
+
+    #[tokio::test]
+    async fn a_stamp_yields_to_a_release_and_not_to_a_status() {
+        let status = stamp_after(|web| web["status"] = json!({"replicas": 40})).await;
+        assert_eq!(status, (None, json!("7")));
+        let release = stamp_after(|web| {
+            (web["metadata"]["generation"], web["spec"]["paused"]) = (json!(2), json!(true));
+        });
+        assert_eq!(release.await, (Some(409), Value::Null));
     }
 }

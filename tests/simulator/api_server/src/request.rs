@@ -11,7 +11,7 @@ use crate::{KINDS, Kind, Status, store::Key};
 pub struct Request {
     pub method: Method,
     pub uri: String,
-    /// An object, a merge patch, or the options of a deletion.
+    /// An object, a merge patch, a JSON patch, or the options of a deletion.
     pub body: Value,
     /// Whether the client asks for `PartialObjectMetadata`.
     pub metadata_only: bool,

@@ -1,4 +1,4 @@
-//! Create, update, merge patch and delete. The checks come in the order of kube-apiserver's.
+//! Create, update, patch and delete. The checks come in the order of kube-apiserver's.
 
 use http::Method;
 use serde_json::{Value, json};
@@ -32,7 +32,15 @@ impl Server {
             }
             (&Method::PATCH, Some(old)) => {
                 let mut patched = old.clone();
-                json_patch::merge(&mut patched, body);
+                if body.is_array() {
+                    let refused = |error: String| Status(422, "Invalid", error);
+                    let operations: json_patch::Patch = serde_json::from_value(body.clone())
+                        .map_err(|error| refused(error.to_string()))?;
+                    json_patch::patch(&mut patched, &operations)
+                        .map_err(|error| refused(error.to_string()))?;
+                } else {
+                    json_patch::merge(&mut patched, body);
+                }
                 Some(updated(target, old, patched)?)
             }
             (_, Some(old)) => {
