@@ -50,6 +50,9 @@ pub struct HealthState {
     /// The Secrets that were written while a release was stalled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rotation: Option<Box<Rotation>>,
+    /// The last changes of a protected workload's Secrets alone, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub renewals: Vec<Renewal>,
     /// How the containers ended before the last change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub usual_exits: Vec<UsualExit>,
@@ -258,6 +261,15 @@ pub struct Rotation {
     /// The hash of the content before them, if nothing else has changed since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
+}
+
+/// A change of nothing but Secrets.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Renewal {
+    /// Their names, such as `secret/db`.
+    pub secrets: BTreeSet<String>,
+    /// The hash of the content that has the change.
+    pub hash: String,
 }
 
 /// How a container ends after a time of work, as a worker does that recycles itself.

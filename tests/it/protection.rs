@@ -13,6 +13,7 @@ mod governance;
 mod outputs;
 mod releases;
 mod rights;
+mod sets;
 mod shared_edits;
 mod sources;
 

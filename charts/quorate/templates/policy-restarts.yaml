@@ -22,7 +22,7 @@ spec:
   # Both directions, for fields that are added and fields that are removed.
   - name: pairs
     expression: '[[dyn(object), dyn(oldObject)], [dyn(oldObject), dyn(object)]]'
-  # The first new pods of a protected Deployment wait by minReadySeconds, and are few by its strategy.
+  # The first new pods of a protected workload wait by minReadySeconds, and are few by a Deployment's strategy.
   - name: isProtected
     expression: >-
       {{ .Values.protection.enabled }} && dyn(object).?spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue()
@@ -32,7 +32,7 @@ spec:
   {{- range $path, $free := dict
     "metadata" "key in ['annotations', 'generation', 'managedFields']"
     "metadata.?annotations" "key == 'deprecated.daemonset.template.generation' || key == 'quorate.io/lowered' && variables.isProtected"
-    "spec" "key == 'template' || key in ['minReadySeconds', 'strategy'] && variables.isProtected && request.kind.kind == 'Deployment'"
+    "spec" "key == 'template' || key in ['minReadySeconds', 'strategy'] && variables.isProtected && request.kind.group == 'apps'"
     "spec.?template" "key == 'metadata'"
     "spec.?template.?metadata" "key == 'annotations'"
     "spec.?template.?metadata.?annotations" "key.startsWith('quorate.io/revision.') || key.startsWith('outputs.quorate.io/') || key == 'quorate.io/stamp' && variables.isProtected" }}

@@ -40,7 +40,7 @@ spec:
 {{- end }}
 {{- if .Values.policies.operator.enabled }}
 ---
-# An account that may patch Deployments could run any image.
+# An account that may patch workloads could run any image.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -52,7 +52,7 @@ spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
-    - {apiGroups: [apps], apiVersions: ["*"], operations: [UPDATE], resources: [deployments, deployments/status, statefulsets/status, daemonsets/status]}
+    - {apiGroups: [apps], apiVersions: ["*"], operations: [UPDATE], resources: [deployments, statefulsets, daemonsets, deployments/status, statefulsets/status, daemonsets/status]}
     - {apiGroups: [""], apiVersions: ["*"], operations: [DELETE], resources: [pods]}
   matchConditions:
   - name: by-the-withdrawal
@@ -117,7 +117,7 @@ metadata:
     {{- include "quorate.labels" . | nindent 4 }}
 rules:
 {{- range splitList "," $kinds }}
-- {apiGroups: [apps], resources: [{{ lower . }}s], verbs: [get, list{{ if eq . "Deployment" }}, patch{{ end }}]}
+- {apiGroups: [apps], resources: [{{ lower . }}s], verbs: [get, list, patch]}
 - {apiGroups: [apps], resources: [{{ lower . }}s/status], verbs: [patch]}
 {{- end }}
 - {apiGroups: [""], resources: [pods], verbs: [list, delete]}

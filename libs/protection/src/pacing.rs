@@ -1,12 +1,15 @@
-//! Reads and writes the fields by which a Deployment waits with a small canary. Pure.
+//! Reads and writes the fields by which a workload waits with a small canary. Pure.
 
 use quorate_crds::{
-    IntOrPercent,
+    IntOrPercent, WorkloadKind,
     names::{LOWERED, STAMP},
 };
 use serde_json::{Value, json};
 
-use super::batch::{Batch, Limit};
+use super::{
+    batch::{Batch, Limit},
+    restart::{desired_pods, strategy},
+};
 
 /// The field manager of the operator's changes to protected workloads.
 pub const MANAGER: &str = "quorate-protection";
@@ -16,12 +19,13 @@ const FIELDS: [&str; 2] = ["maxSurge", "maxUnavailable"];
 /// The default of both.
 const DEFAULT: &str = "25%";
 
-/// How long a Deployment waits for each new pod.
+/// How long a workload waits for each new pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Wait {
     /// The present time, in seconds.
     pub seconds: i64,
-    /// The longest time that its strategy and its deadline allow, in seconds.
+    /// The longest time that its strategy and its deadline allow, in seconds. A StatefulSet or
+    /// DaemonSet has no deadline, and so waits beyond this for a longer bake time.
     pub limit: i64,
 }
 
@@ -88,33 +92,34 @@ pub enum OtherOwner<'a> {
 /// Returns `None` if the operator may set `minReadySeconds`. A literal 0 in a chart is missing from
 /// the object, so only the records of its appliers show it.
 #[must_use]
-pub fn other_owner(deployment: &Value) -> Option<OtherOwner<'_>> {
+pub fn other_owner(workload: &Value) -> Option<OtherOwner<'_>> {
     let is_other =
         |entry: &&Value| owns(entry, "/spec/minReadySeconds") && entry["manager"] != MANAGER;
-    if let Some(entry) = entries(deployment).find(is_other) {
+    if let Some(entry) = entries(workload).find(is_other) {
         Some(
             entry["manager"]
                 .as_str()
                 .map_or(OtherOwner::Unknown, OtherOwner::Manager),
         )
-    } else if was_applied(deployment, "minReadySeconds") {
+    } else if was_applied(workload, "minReadySeconds") {
         Some(OtherOwner::Manifest)
     } else {
-        let is_complete = entries(deployment).any(|entry| owns(entry, "/spec/selector"));
+        let is_complete = entries(workload).any(|entry| owns(entry, "/spec/selector"));
         (!is_complete).then_some(OtherOwner::Unknown)
     }
 }
 
 /// Returns `None` if somebody else manages `minReadySeconds`.
 #[must_use]
-pub fn wait(deployment: &Value) -> Option<Wait> {
-    let spec = &deployment["spec"];
+pub fn wait(kind: WorkloadKind, workload: &Value) -> Option<Wait> {
+    let spec = &workload["spec"];
     let deadline = spec["progressDeadlineSeconds"].as_i64().unwrap_or(600);
-    let limit = match spec["strategy"]["type"].as_str() {
-        Some("Recreate") => 0,
+    let limit = match strategy(workload)["type"].as_str() {
+        Some("Recreate" | "OnDelete") => 0,
+        _ if kind != WorkloadKind::Deployment && desired_pods(kind, workload) < 2 => 0,
         _ => (deadline - (deadline / 10).clamp(2, 30)).max(0),
     };
-    other_owner(deployment).is_none().then(|| Wait {
+    other_owner(workload).is_none().then(|| Wait {
         seconds: spec["minReadySeconds"].as_i64().unwrap_or_default(),
         limit,
     })

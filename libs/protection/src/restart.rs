@@ -16,6 +16,15 @@ pub fn strategy(workload: &Value) -> &Value {
     spec.get("strategy").unwrap_or(&spec["updateStrategy"])
 }
 
+/// How many pods a workload wants.
+pub(crate) fn desired_pods(kind: WorkloadKind, workload: &Value) -> usize {
+    let pods = match kind {
+        WorkloadKind::DaemonSet => &workload["status"]["desiredNumberScheduled"],
+        _ => &workload["spec"]["replicas"],
+    };
+    usize::try_from(pods.as_u64().unwrap_or_default()).unwrap_or_default()
+}
+
 /// How a rollout begins.
 #[derive(Clone, Copy)]
 pub struct FirstBatch {
@@ -33,13 +42,8 @@ impl FirstBatch {
     /// `workload` has the API server's defaults. Each controller rounds percentages in its own way.
     #[must_use]
     pub fn of(kind: WorkloadKind, workload: &Value) -> Self {
-        let pods = match kind {
-            WorkloadKind::DaemonSet => &workload["status"]["desiredNumberScheduled"],
-            _ => &workload["spec"]["replicas"],
-        };
-        let pods = usize::try_from(pods.as_u64().unwrap_or_default()).unwrap_or_default();
-        let waits = kind == WorkloadKind::Deployment
-            && pacing::wait(workload).is_some_and(|wait| wait.limit > 0);
+        let pods = desired_pods(kind, workload);
+        let waits = pacing::wait(kind, workload).is_some_and(|wait| wait.limit > 0);
         let batch = batch::wanted([&pacing::batch([workload; 2]); 2], pods, waits);
         let share = |field: &str, limit: &Limit| {
             let share = match (limit, &strategy(workload)["rollingUpdate"][field]) {
@@ -122,6 +126,13 @@ pub fn shares_a_volume(pods: &Value) -> bool {
     sources.any(|source| source.is_object() && source["readOnly"] != true)
 }
 
+/// Whether what a pod writes outlasts it, so that its successor may have to read that at its start.
+#[must_use]
+pub fn keeps_data(workload: &Value) -> bool {
+    let spec = &workload["spec"];
+    !list(&spec["volumeClaimTemplates"]).is_empty() || shares_a_volume(&spec["template"])
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -159,6 +170,13 @@ mod tests {
             (StatefulSet, 0, &none, &none, "Nothing"),
             (StatefulSet, 1, &none, &none, "out of service"),
             (StatefulSet, 3, &none, &none, "SomePods"),
+            (
+                StatefulSet,
+                3,
+                &json!({"type": "Recreate"}),
+                &none,
+                "out of service",
+            ),
             (DaemonSet, 1, &rolling("0%", "10%"), &none, "out of service"),
             (DaemonSet, 1, &rolling("10%", "0%"), &none, "Nothing"),
         ] {

@@ -7,8 +7,8 @@ use quorate_judge::{
     Key,
     decide::{
         Desired,
-        delivery::rotation,
-        facts::Times,
+        delivery::{renewals, rotation},
+        facts::{Times, rollout_of},
         sources::{Comparison, Hold, Holds, choose::keep_copies},
     },
     observed::{
@@ -304,12 +304,9 @@ impl Protected<'_> {
             let changed = comparison
                 .changed()
                 .filter(|source| !held.holds.contains_key(source));
-            rotation::note(
-                holder.head,
-                holder.inputs,
-                &changed.collect::<Vec<_>>(),
-                &next.hash,
-            )
+            let (head, inputs, changed) = (holder.head, holder.inputs, Vec::from_iter(changed));
+            rotation::note(head, inputs, &changed, &next.hash)
+                .or_else(|| renewals::note((&rollout_of(spec), head), inputs, &changed, &next.hash))
         });
         findings.recheck_after = findings
             .recheck_after

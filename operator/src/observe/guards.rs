@@ -14,7 +14,7 @@ use crate::store::Store;
 pub(super) fn of(store: &Store, config: &Key) -> BTreeMap<String, Guard> {
     let guard = |protector: Key| {
         let workload = store.protections.get(&protector).workload;
-        let workload = workload.filter(|workload| workload.can_wait())?;
+        let workload = workload.filter(|workload| workload.can_halt())?;
         let snapshot = store.head(&protector).1;
         let head = snapshot.as_ref().and_then(HeadSnapshot::head);
         let failure = head.and_then(|head| halt::of_template(head, &workload.template.digest()));

@@ -175,6 +175,9 @@ pub(super) fn read(
         initialized_at: initialized
             .filter(|done| done.status == "True")
             .and_then(|done| second(done.last_transition_time.as_ref())),
+        ready_since: (status.condition("Ready"))
+            .filter(|ready| ready.status == "True")
+            .and_then(|ready| second(ready.last_transition_time.as_ref())),
         listed_at: now,
         is_pending: status.phase.as_deref() == Some("Pending"),
         lifetime: lifetime(spec, status),

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use quorate_client::Raw;
-use quorate_crds::{WorkloadKind, WorkloadRef, head::hex, names};
+use quorate_crds::{WorkloadRef, head::hex, names};
 use quorate_judge::observed::{
     LastWrite, ObservedWorkload, TemplateId, TemplateKind, TemplateVersion, Tool,
 };
 use quorate_protection::{
     Settings,
     pacing::{self, MANAGER},
-    restart::{RestartCost, shares_a_volume},
+    restart::{FirstBatch, RestartCost, keeps_data, shares_a_volume},
 };
 use quorate_resolve::workload::{field_changes, main_changes, references, uses_within};
 use serde_json::{Value, json};
@@ -46,13 +46,15 @@ pub fn workload(reference: &WorkloadRef, json: &str, now: Timestamp) -> Option<O
         template_write: template_write(&object),
         uses: uses_within(pods, &object),
         shares_a_volume: shares_a_volume(pods),
+        keeps_data: keeps_data(&object),
+        max_unavailable: FirstBatch::of(reference.kind, &object).ended,
         restart_cost: RestartCost::of(reference.kind, &object),
         batch: pacing::batch([&object, &object]),
         managed_entry: pacing::managed_entry(&object),
         current_revision: object["status"]["currentRevision"]
             .as_str()
             .map(str::to_owned),
-        wait: pacing::wait(&object).filter(|_| reference.kind == WorkloadKind::Deployment),
+        wait: pacing::wait(reference.kind, &object),
         versions: Vec::new(),
         settings: Settings::of(&object),
         deployer: deploy_tools::deployer(&object["metadata"]),

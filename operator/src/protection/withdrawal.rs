@@ -67,7 +67,9 @@ fn waits(workload: &ObservedWorkload) -> bool {
 fn exposure(workload: &ObservedWorkload) -> Option<&'static str> {
     let verdict = workload.shown.as_ref().filter(|shown| !shown.is_pending)?;
     let are_pods_failing = verdict.reason == Reason::PodsFailing.as_str();
-    let is_halted = waits(workload) && (are_pods_failing || verdict.failed_template.is_some());
+    let is_halted = waits(workload)
+        && !workload.is_set()
+        && (are_pods_failing || verdict.failed_template.is_some());
     Some(if is_halted {
         "the halted release now goes on, because protection has ended. Correct it, or roll it back"
     } else if are_pods_failing {

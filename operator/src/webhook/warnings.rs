@@ -107,7 +107,10 @@ fn of_canary(workload: &Value) -> Option<String> {
         .filter(|level| *level != Level::Off && workload["kind"] == "Deployment")?;
     let rules: Rollout =
         serde_json::from_value(settings.spec["rollout"].clone()).unwrap_or_default();
-    short_deadline(pacing::wait(workload)?, rules.for_workload().bake_time?)
+    short_deadline(
+        pacing::wait(WorkloadKind::Deployment, workload)?,
+        rules.for_workload().bake_time?,
+    )
 }
 
 fn of_injection(pod: &Value, parameters: &Parameters) -> Vec<String> {

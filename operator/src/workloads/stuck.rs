@@ -96,6 +96,7 @@ pub async fn replace_pinned(
         };
         let own = || inputs.pods.fixed().filter(is_own);
         let replacement = Replacement {
+            is_cure: false,
             workload,
             restart: &restart,
             head,

@@ -168,6 +168,7 @@ pub fn parse(kind: TemplateKind, json: &str) -> Option<Template> {
     template.desired = usize::try_from(desired_pods(&object)).unwrap_or_default();
     template.is_paused = spec.paused || spec.update_strategy.r#type == "OnDelete";
     template.succession = succession(kind, spec);
+    template.ends_all_first = spec.update_strategy.r#type == "Recreate";
     template.lacks_pods = is_observed(&object) && lacks_pods(kind, &object);
     template.first_ordinal = spec.ordinals.start;
     template.is_uniform =
@@ -347,6 +348,20 @@ mod tests {
             let template = parse(kind, &set.to_string()).unwrap();
             let templates = Templates::from([((kind, "db".into()), template)]);
             assert_eq!(restart_limits(&config, Ok(templates)).len(), expected);
+        }
+    }
+
+    #[test]
+    fn a_statefulset_that_is_recreated_spares_no_pod() {
+        for (strategy, policy, expected) in [
+            ("Recreate", "OrderedReady", (Succession::Ordered, false)),
+            ("Recreate", "Parallel", (Succession::Parallel, false)),
+            ("RollingUpdate", "Parallel", (Succession::Parallel, true)),
+        ] {
+            let set = serde_json::json!({"metadata": {"resourceVersion": "1"}, "spec": {"template": {},
+                "replicas": 3, "podManagementPolicy": policy, "updateStrategy": {"type": strategy}}});
+            let set = parse(TemplateKind::Workload(StatefulSet), &set.to_string()).unwrap();
+            assert_eq!((set.succession, set.can_spare_a_pod()), expected);
         }
     }
 

@@ -13,9 +13,10 @@ use super::{
         rotation::ServingPods,
         stamp::{Restart, Stamp},
         strays::Strays,
+        wait,
     },
     facts::{PodRow, Times, proofs, rollout_of},
-    pods::{Sides, Stage, starts},
+    pods::{Row, Sides, Stage, starts},
 };
 use crate::observed::{Availability, Pod, plain_pods::Attempts};
 
@@ -41,6 +42,7 @@ pub struct Earlier<'a> {
 
 /// What is to be done now. The writes come first, and pods are ended when none is left.
 #[derive(Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Plan {
     /// The next state of the restart.
     pub restart: RestartStatus,
@@ -50,6 +52,8 @@ pub struct Plan {
     pub stamp: Option<Stamp>,
     /// The `minReadySeconds` to write.
     pub wait: Option<i64>,
+    /// Whether that is a longer wait of a StatefulSet or DaemonSet, which ends young pods.
+    raises_wait_of_set: bool,
     /// The batch to write.
     pub batch: Option<Batch>,
     /// The version that a StatefulSet is to make all its pods from.
@@ -100,11 +104,12 @@ impl Plan {
             ServingPods::of(head, inputs, starts).filter(|_| may_restart && spec.pin.is_none());
         let mut stamp = for_content.filter(|_| may_restart);
         if let Some(stamp) = &mut stamp
-            && serving.as_ref().is_some_and(ServingPods::delay_the_canary)
+            && (serving.as_ref().is_some_and(ServingPods::delay_the_canary)
+                || wait::awaits_older_pods(facts, &sides, &restart))
         {
             stamp.due_in = stamp.due_in.max(RECHECK);
         }
-        let wait = next_wait(facts, &sides, (&restart, stamp.as_ref()));
+        let wait = wait::next(facts, &sides, (&restart, stamp.as_ref()));
         let begins_rollout = stamp.as_ref().is_some_and(|stamp| stamp.due_in.is_zero())
             || workload.wait.is_some_and(|present| present.seconds == 0);
         let batch = if begins_rollout {
@@ -117,6 +122,7 @@ impl Plan {
             restart: &restart,
             head,
             starts,
+            is_cure: sides.row == Row::Cure,
             peers: Peers {
                 pods: inputs.pods.fixed().map(|row| &row.pod).collect(),
                 desired: Some(workload.state.desired),
@@ -163,6 +169,7 @@ impl Plan {
                 .cloned()
                 .collect(),
             wait: wait.filter(|_| wait != workload.wait.map(|present| present.seconds)),
+            raises_wait_of_set: workload.is_set() && wait > workload.wait.map(|of| of.seconds),
             batch: (batch != workload.batch).then_some(batch),
             attempts: strays
                 .all()
@@ -181,6 +188,7 @@ impl Plan {
     pub fn ends_pods(&self) -> bool {
         self.due_stamp().is_some()
             || self.wait == Some(0)
+            || self.raises_wait_of_set
             || !self.delete.is_empty()
             || !self.evict.is_empty()
     }
@@ -224,48 +232,6 @@ fn endings(all: [(Ending, &[&Pod]); 5]) -> BTreeMap<String, Ending> {
         endings.extend(pods.iter().map(|pod| (pod.uid.clone(), ending)));
     }
     endings
-}
-
-/// A Deployment passes `minReadySeconds` on to the ReplicaSet of its present template, which keeps
-/// it. Young pods of that ReplicaSet then count as unavailable, and are the first that the next
-/// rollout ends. So only a template with the published content gets a longer wait, and no wait
-/// begins for a rollout that has replaced all pods, as it may have while protection was off.
-fn next_wait(
-    facts: &Restart<'_>,
-    sides: &Sides,
-    (restart, stamp): (&RestartStatus, Option<&Stamp>),
-) -> Option<i64> {
-    let Restart {
-        head,
-        workload,
-        inputs,
-        ..
-    } = *facts;
-    let (present, wanted) = (
-        workload.wait?.seconds,
-        halt::canary_wait(sides, head, inputs)?,
-    );
-    let content = workload.current().and_then(|version| version.hash());
-    let age = inputs
-        .seconds_since(workload.template_seen_at)
-        .cast_signed();
-    // Admission has set the wait of a release whose content may be about to be published.
-    let is_ahead_of_head = present > 0 && content != Some(&head.hash) && age < Times::GRACE;
-    let has_head = restart.state != RestartState::Pending
-        && content.is_none_or(|content| *content == head.hash);
-    let has_rolled_out = present == 0
-        && workload.state.is_uniform
-        && inputs.pods.staying_fixed().any(|row| row.pod.ready);
-    // The Deployment is left with a rejected template, so it must not go on with that.
-    let lacks_way_back =
-        restart.state == RestartState::Pending && missing_copies::endanger_new_pods(head, inputs);
-    Some(match stamp {
-        Some(stamp) if stamp.due_in.is_zero() => wanted,
-        None if lacks_way_back && present > 0 => workload.wait?.limit,
-        _ if stamp.is_some() || is_ahead_of_head => present,
-        _ if has_head && !has_rolled_out => wanted,
-        _ => wanted.min(present),
-    })
 }
 
 /// The chart lets the operator delete only pods with a stamp, so any other is evicted.

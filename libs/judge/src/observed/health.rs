@@ -30,6 +30,8 @@ pub struct PodHealth {
     pub changed_at: i64,
     /// When the containers last became ready or unready.
     pub transition: Option<i64>,
+    /// Since when the pod has been ready, as its controller counts that.
+    pub ready_since: Option<i64>,
     /// The earliest known start of a container.
     pub first_start: Option<i64>,
     /// Containers have crashed at unknown times before this one.

@@ -87,6 +87,8 @@ pub struct Template {
     pub is_paused: bool,
     /// How its controller replaces them.
     pub succession: Succession,
+    /// Whether its strategy is `Recreate`. Such a StatefulSet is still ordered or parallel.
+    pub ends_all_first: bool,
     /// Whether its controller has tried to create a pod, and the API server has refused.
     pub lacks_pods: bool,
     /// How far a workload has replaced its pods.
@@ -153,6 +155,16 @@ impl Marks {
 }
 
 impl Template {
+    /// Whether some pods go on serving while the first ones are replaced.
+    #[must_use]
+    pub const fn can_spare_a_pod(&self) -> bool {
+        match self.succession {
+            Succession::Surge => true,
+            Succession::Recreate => false,
+            _ => self.desired > 1 && !self.ends_all_first,
+        }
+    }
+
     /// The pinned revision of a config.
     #[must_use]
     pub fn pin(&self, config: &str) -> Option<i64> {

@@ -38,9 +38,13 @@ pub struct ObservedWorkload {
     pub uses: BTreeMap<Source, Use>,
     /// Whether two of its pods would share a volume.
     pub shares_a_volume: bool,
+    /// Whether its pods have a volume that outlasts them.
+    pub keeps_data: bool,
+    /// How many old pods its strategy ends before a new one is ready.
+    pub max_unavailable: usize,
     /// What it loses while its pods are replaced.
     pub restart_cost: RestartCost,
-    /// A Deployment's `minReadySeconds`, unless the field is somebody else's.
+    /// Its `minReadySeconds`, unless the field is somebody else's.
     pub wait: Option<Wait>,
     /// How many pods a Deployment replaces at once.
     pub batch: Batch,
@@ -178,10 +182,25 @@ impl TemplateVersion {
 }
 
 impl ObservedWorkload {
-    /// Whether it is a Deployment that can stay at its canary.
+    /// Whether its rollout can wait at its first new pods.
     #[must_use]
     pub fn can_wait(&self) -> bool {
         self.wait.is_some_and(|wait| wait.limit > 0)
+    }
+
+    /// Whether it is a Deployment that can also stay at those pods after they have failed.
+    #[must_use]
+    pub fn can_halt(&self) -> bool {
+        self.can_wait() && !self.is_set()
+    }
+
+    /// Whether it is a StatefulSet or a DaemonSet.
+    #[must_use]
+    pub const fn is_set(&self) -> bool {
+        matches!(
+            self.reference.kind,
+            WorkloadKind::StatefulSet | WorkloadKind::DaemonSet
+        )
     }
 
     /// The version with the workload's template, once the controller has made it.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
-use quorate_crds::{ChangedSource, DistributedConfig, Span, WorkloadKind, head::Head};
+use quorate_crds::{ChangedSource, DistributedConfig, Span, head::Head};
 use quorate_protection::pacing::Wait;
 use quorate_resolve::workload::{Content, Live, Source};
 
@@ -158,7 +158,8 @@ pub fn trial_warnings(
             .map(|row| row.pod.name.as_str()),
     );
     let standbys = (!standbys.is_empty()).then(|| format!("these pods are not ready, and count as standbys, because as many were not before the last change: {standbys}"));
-    let wait = inputs.workload.as_ref().and_then(|workload| workload.wait);
+    let wait = (inputs.workload.as_ref())
+        .and_then(|workload| workload.wait.filter(|_| workload.can_halt()));
     let short = (wait.zip(rollout_of(&config.spec).bake_time))
         .and_then(|(wait, bake)| short_deadline(wait, bake));
     blind.chain(standbys).chain(short).collect()
@@ -215,13 +216,17 @@ pub fn workload_warnings(
              spec.workload.copied"
         )
     });
-    let cannot_wait =
-        is_baking && workload.reference.kind == WorkloadKind::Deployment && workload.wait.is_none();
+    let could_wait = !workload.is_set() || workload.state.can_spare_a_pod();
+    let cannot_wait = is_baking && could_wait && workload.wait.is_none();
     let unwaited = cannot_wait.then(|| {
         format!(
-            "the manifest of {} sets minReadySeconds, so its rollout neither waits for a canary nor \
-             can be halted",
-            workload.reference
+            "the manifest of {} sets minReadySeconds, so its rollout {}",
+            workload.reference,
+            if workload.is_set() {
+                "does not wait for a canary"
+            } else {
+                "neither waits for a canary nor can be halted"
+            }
         )
     });
     (uncopied.take(MAX_WARNINGS))

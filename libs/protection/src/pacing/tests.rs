@@ -3,6 +3,7 @@ use crate::batch::wanted;
 
 #[test]
 fn only_a_field_that_nobody_manages_may_wait() {
+    let wait = |workload: &Value| wait(WorkloadKind::Deployment, workload);
     let entry =
         |manager, field: &str| json!({"manager": manager, "fieldsV1": {"f:spec": {field: {}}}});
     let with = |more: &[Value], annotations: Value| {
@@ -24,6 +25,27 @@ fn only_a_field_that_nobody_manages_may_wait() {
     let applied = json!({"kubectl.kubernetes.io/last-applied-configuration": applied});
     assert_eq!(wait(&with(&[], applied)), None);
     assert_eq!(wait(&json!({"spec": {"minReadySeconds": 5}})), None);
+}
+
+#[test]
+fn a_set_waits_only_beside_old_pods() {
+    use WorkloadKind::{DaemonSet, StatefulSet};
+    for (kind, pods, strategy, waits) in [
+        (StatefulSet, 2, "RollingUpdate", true),
+        (StatefulSet, 1, "RollingUpdate", false),
+        (StatefulSet, 3, "OnDelete", false),
+        (StatefulSet, 3, "Recreate", false),
+        (DaemonSet, 2, "RollingUpdate", true),
+        (DaemonSet, 1, "RollingUpdate", false),
+    ] {
+        let workload = json!({
+            "metadata": {"managedFields": [{"fieldsV1": {"f:spec": {"f:selector": {}}}}]},
+            "spec": {"replicas": pods, "updateStrategy": {"type": strategy}},
+            "status": {"desiredNumberScheduled": pods},
+        });
+        let limit = wait(kind, &workload).unwrap().limit;
+        assert_eq!(limit > 0, waits, "{kind:?} {pods} {strategy}");
+    }
 }
 
 #[test]

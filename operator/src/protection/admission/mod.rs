@@ -11,6 +11,7 @@ mod pod;
 mod refusal;
 mod template;
 mod write;
+mod young_pods;
 
 use std::sync::Arc;
 

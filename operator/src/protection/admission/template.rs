@@ -1,4 +1,4 @@
-//! Stamps the pod template that a manifest brings, and sets a Deployment's wait in the same write.
+//! Stamps the pod template that a manifest brings, and sets the workload's wait in the same write.
 //!
 //! Guarantees that such a template gets the present sources, even if it equals an old one. Only
 //! `kubectl rollout undo`, or a write with another stamp, brings old content.
@@ -62,6 +62,12 @@ impl Admission<'_> {
         if !asks || !pod_template(new)["metadata"].is_object() {
             return Vec::new();
         }
+        // The API server keeps the stored status, which says how many pods a DaemonSet wants.
+        let mut new = new.clone();
+        if let Some((new, status)) = new.as_object_mut().zip(old.get("status")) {
+            new.insert("status".into(), status.clone());
+        }
+        let new = &new;
         let write = Write::of([new, old]);
         let (is_new, earlier) = (write.has_new_template(), &write.earlier);
         let kept = (write
@@ -159,7 +165,8 @@ impl Admission<'_> {
             head.rollout_state = state;
         }
         // The operator lifts the wait if it finds that other old pods have failed.
-        let old_pods_serve = write.old["status"]["readyReplicas"].as_i64() > Some(0);
+        let old_pods_serve = (["readyReplicas", "numberReady"].iter())
+            .any(|field| write.old["status"][field].as_i64() > Some(0));
         let code = &write.template.code;
         let tries_code =
             self.choices(workload, Some(config)).releases && write.earlier.code != *code;
@@ -169,14 +176,20 @@ impl Admission<'_> {
             && !config.spec.suspend
             && hash.is_some_and(|hash| halt::is_trial(&head, (&hash, code), tries_code));
         let bake_time = rollout_of(&config.spec).bake_time.filter(|_| waits);
-        let wait = Some(bake_time.map_or(0, |time| {
+        let mut wait = bake_time.map_or(0, |time| {
             if is_stalled {
                 i64::MAX
             } else {
                 Times::WAIT_MARGIN.saturating_add_unsigned(time.seconds())
             }
-        }));
-        Ok(Some(Release { stamp, wait }))
+        });
+        if wait > 0 && workload.is_set() && workload.can_wait() {
+            wait = wait.min(Box::pin(self.longest_safe_wait(workload)).await);
+        }
+        Ok(Some(Release {
+            stamp,
+            wait: Some(wait),
+        }))
     }
 
     /// The hash of the content that a template gets, and the stamp that leads to it.

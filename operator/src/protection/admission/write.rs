@@ -1,11 +1,17 @@
 //! What one write does to a workload, and what it must leave of a canary. Pure.
 
-use quorate_crds::names::{FAILED_TEMPLATE, STAMP};
+use quorate_crds::{
+    WorkloadKind,
+    names::{FAILED_TEMPLATE, STAMP},
+};
 use quorate_judge::observed::{TemplateId, Writer};
 use quorate_protection::{batch, pacing};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::protection::parse::{identify, pod_template};
+use crate::protection::{
+    operations,
+    parse::{identify, pod_template},
+};
 
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
@@ -132,15 +138,21 @@ impl<'a> Write<'a> {
     /// stored one, which `kubectl replace` would drop together with the batch and the verdict.
     pub fn operations(&self, stamp: &str, wait: Option<i64>) -> Vec<Value> {
         let (new, old) = (self.new, self.old);
-        if old.is_null() || new["kind"] != "Deployment" {
+        let kind = new["kind"].as_str().and_then(|kind| kind.parse().ok());
+        let Some(kind) = kind.filter(|_| !old.is_null()) else {
             return operations(new, &pacing::patch(Some(stamp), None, None));
+        };
+        let stored = pacing::wait(kind, old).filter(|_| self.earlier.stamp.is_some());
+        let (stored, own) = (stored.map(|stored| stored.seconds), pacing::wait(kind, new));
+        if kind != WorkloadKind::Deployment {
+            // The stored wait is safe only for the rollout whose pods were counted for it.
+            let goes_on = !self.has_new_template() && self.earlier.stamp.as_deref() == Some(stamp);
+            let wait = wait.or(stored.map(|stored| if goes_on { stored } else { 0 }));
+            let wait = (wait.zip(own)).map(|(wanted, own)| if own.limit > 0 { wanted } else { 0 });
+            return operations(new, &pacing::patch(Some(stamp), wait, None));
         }
-        let stored = pacing::wait(old).filter(|_| self.earlier.stamp.is_some());
         let begins_rollout = wait.is_some();
-        let wait = wait.or(stored.map(|stored| stored.seconds));
-        let wait = wait
-            .zip(pacing::wait(new))
-            .map(|(wanted, present)| wanted.min(present.limit));
+        let wait = (wait.or(stored).zip(own)).map(|(wanted, own)| wanted.min(own.limit));
         let replicas =
             usize::try_from(new["spec"]["replicas"].as_u64().unwrap_or(1)).unwrap_or_default();
         let batches = [&pacing::batch([new, old]), &pacing::batch([old, old])];
@@ -156,17 +168,6 @@ impl<'a> Write<'a> {
         }
         operations(new, &patch)
     }
-}
-
-/// The JSON patch that has the effect of a merge patch.
-fn operations(workload: &Value, patch: &Value) -> Vec<Value> {
-    let mut merged = workload.clone();
-    json_patch::merge(&mut merged, patch);
-    let difference = json_patch::diff(workload, &merged);
-    difference
-        .iter()
-        .map(|operation| json!(operation))
-        .collect()
 }
 
 #[cfg(test)]

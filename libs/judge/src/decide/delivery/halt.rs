@@ -5,10 +5,14 @@
 
 use quorate_crds::{FailedRelease, Rollout, Stall, head::Head};
 
+use super::renewals;
 use crate::{
     decide::{
         facts::{RolloutInputs, Times, proofs},
-        pods::{self, Row, Sides, old_pods, stage::is_at_work},
+        pods::{
+            self, Row, Sides, old_pods,
+            stage::{is_at_work, ready_for},
+        },
     },
     observed::{Part, Pod},
 };
@@ -76,14 +80,14 @@ fn is_stalled(sides: &Sides, head: &Head, inputs: &RolloutInputs) -> bool {
     sides.row != Row::Passed && !sides.old.is_lost() && proofs::owed(head, inputs.code()).is_some()
 }
 
-/// Whether the workload can wait, and has old pods to keep. A ReplicaSet that has just lost its
-/// pods makes others.
+/// Whether the workload can be halted, and has old pods to keep. A ReplicaSet that has just lost
+/// its pods makes others.
 #[must_use]
 pub fn is_possible(head: &Head, inputs: &RolloutInputs) -> bool {
     inputs.workload.as_ref().is_some_and(|workload| {
         let mut old =
             (workload.versions.iter()).filter(|version| version.template != workload.template);
-        workload.can_wait()
+        workload.can_halt()
             && (!old_pods(head, inputs).is_empty() || old.any(|version| !version.is_scaled_down))
     })
 }
@@ -106,21 +110,12 @@ pub fn can_do_without_new_pods(sides: &Sides, head: &Head, inputs: &RolloutInput
         && old.len() >= demanded.min(new.len())
 }
 
-/// The seconds for which the Deployment has counted a pod as ready. Kubelet may have reported that
-/// late, or to another operator.
-fn ready_for(pod: &Pod, inputs: &RolloutInputs) -> Option<i64> {
-    let since = pod.health.transition.filter(|_| pod.ready)?;
-    Some(inputs.now.as_second() - since)
-}
-
 /// The new pods to evict: those of a closed canary, and any that is about to outlast the longest
 /// wait of a release that must not go on. Its successor begins that wait anew.
 #[must_use]
 pub fn pods_to_evict<'a>(sides: &Sides, head: &Head, inputs: &'a RolloutInputs) -> Vec<&'a Pod> {
-    let (failure, wait) = (
-        standing(head, inputs),
-        inputs.workload.as_ref().and_then(|workload| workload.wait),
-    );
+    let deployment = (inputs.workload.as_ref()).filter(|workload| !workload.is_set());
+    let (failure, wait) = (standing(head, inputs), deployment.and_then(|of| of.wait));
     let Some(wait) =
         wait.filter(|wait| wait.seconds > 0 && head.rollout_state.baking_since.is_some())
     else {
@@ -139,7 +134,8 @@ pub fn pods_to_evict<'a>(sides: &Sides, head: &Head, inputs: &'a RolloutInputs) 
         || (can_spare_them && (failure.is_some() || is_stalled || sides.row == Row::Failing));
     let is_due = |pod: &&Pod| {
         let has_run = pod.health.start.running_since.is_some();
-        (is_closed && has_run) || (must_stay && ready_for(pod, inputs) >= Some(wait.last_moment()))
+        (is_closed && has_run)
+            || (must_stay && ready_for(pod, inputs.now) >= Some(wait.last_moment()))
     };
     let new = (inputs.pods.staying_fixed()).filter(|row| {
         row.is_current() && (row.has(head) || (is_stalled && !inputs.is_proven(row, head)))
@@ -177,7 +173,10 @@ pub fn pods_to_free<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<&'a Pod> 
 pub fn is_trial(head: &Head, (hash, code): (&str, &str), tries_code: bool) -> bool {
     let is_new_code = proofs::of_code(head, code).is_none();
     let is_change = hash != head.hash || head.rollout_state.baking_since.is_some();
-    proofs::of_content(head, hash, code).is_none() && (is_change || (tries_code && is_new_code))
+    let is_routine = hash == head.hash && !is_new_code && renewals::is_routine(head);
+    proofs::of_content(head, hash, code).is_none()
+        && !is_routine
+        && (is_change || (tries_code && is_new_code))
 }
 
 /// The `minReadySeconds` that a Deployment is to have. It is short at first, so that an operator
@@ -187,7 +186,7 @@ pub fn canary_wait(sides: &Sides, head: &Head, inputs: &RolloutInputs) -> Option
     let workload = inputs.workload.as_ref()?;
     let (limit, first) = (workload.wait?.limit, sides.needed + Times::WAIT_MARGIN);
     let ages =
-        (pods::started(head, inputs).into_iter()).filter_map(|new| ready_for(new.pod, inputs));
+        (pods::started(head, inputs).into_iter()).filter_map(|new| ready_for(new.pod, inputs.now));
     let is_running_out = ages.max() >= Some(first - Times::WAIT_RENEWAL);
     Some(match sides.row {
         _ if standing(head, inputs).is_some() || is_stalled(sides, head, inputs) => limit,

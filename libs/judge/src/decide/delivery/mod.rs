@@ -1,16 +1,20 @@
 //! How a published revision reaches pods that cannot take new files: by a [`pin`] in their
 //! workload's template, or by the [`stamp`] of a protected workload. [`halt`] says how long a
-//! Deployment waits with its first new pods, and [`replace`] which pods the operator may end.
+//! Deployment waits with its first new pods, [`set_wait`] the same for other workloads, and
+//! [`replace`] which pods the operator may end.
 
 pub mod checks;
 pub mod first_copies;
 pub mod halt;
 pub mod missing_copies;
 pub mod pin;
+pub mod renewals;
 pub mod replace;
 pub mod rotation;
+pub mod set_wait;
 pub mod stamp;
 pub mod strays;
+pub mod wait;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;

@@ -4,8 +4,8 @@
 //! |---|---|
 //! | Is ready | Only by an eviction, within its budget |
 //! | Keeps crashing, cannot be created, or has yet to run | Even if others are down |
-//! | Has been ready, and is not now | While no outage is likely, if its content was rejected or the deadline has passed |
-//! | Runs, and has yet to become ready | After the deadline, unless it is a surplus pod |
+//! | Has been ready, and is not now | While no outage is likely, if its content was rejected or the deadline has passed; at once if the change cures it |
+//! | Runs, and has yet to become ready | After a crash on rejected content, or when the time for its start is over |
 //! | Has started on a rejected change, and has never worked | Together with all others like it |
 //!
 //! A *member* is a pod of a StatefulSet, which may be waiting for a quorum of the others.
@@ -90,7 +90,8 @@ impl<'a> Peers<'a> {
     }
 }
 
-fn ordinal(pod: &Pod) -> Option<i64> {
+/// The number at the end of a member's name.
+pub(crate) fn ordinal(pod: &Pod) -> Option<i64> {
     pod.name.rsplit('-').next()?.parse().ok()
 }
 
@@ -161,6 +162,8 @@ pub struct Replacement<'a> {
     pub head: &'a Head,
     /// What is expected of its pods.
     pub starts: Starts,
+    /// Whether the pods with that revision are healthy, while most others fail.
+    pub is_cure: bool,
     /// Its pods.
     pub peers: Peers<'a>,
 }
@@ -258,13 +261,35 @@ impl Replacement<'_> {
             Stage::Ready | Stage::Resting | Stage::Lost => false,
             Stage::Unready => {
                 let is_given_up = self.has_rejected_content(row) || down_for(pod) >= deadline;
-                is_given_up && self.peers.are_well_beside(pod)
+                (is_given_up && self.peers.are_well_beside(pod)) || self.has_healthy_successors()
+            }
+            // By its next crash, a lower member may be down too, and it would get no successor.
+            Stage::Starting if self.has_rejected_content(row) && self.has_crashed_at_work(pod) => {
+                true
             }
             Stage::Starting => {
                 let waits_for_quorum = hindrance_of(pod, &self.peers, deadline).is_some();
-                running_for(pod) >= deadline.max(pod.health.probes.startup) && !waits_for_quorum
+                let patience = if self.starts.have_nothing_to_recover {
+                    self.starts.expected(pod).min(deadline)
+                } else {
+                    deadline
+                };
+                running_for(pod) >= patience.max(pod.health.probes.startup) && !waits_for_quorum
             }
         }
+    }
+
+    fn has_crashed_at_work(&self, pod: &Pod) -> bool {
+        pod.health.start.ready.is_some() && self.starts.unusual_crashes(pod) > 0
+    }
+
+    /// Whether the change is what the old pods need, as after their password was revoked, and each
+    /// pod that has replaced one of them is ready.
+    fn has_healthy_successors(&self) -> bool {
+        let began = self.restart.since.0.as_second();
+        let mut successors = (self.peers.staying()).filter(|pod| pod.health.created_at > began);
+        let is_change = self.head.restored.is_none();
+        is_change && self.is_cure && self.peers.are_complete() && successors.all(|pod| pod.ready)
     }
 
     /// Whether a pod that is deleted now gets its successor at once, and is the only member to go.

@@ -13,7 +13,7 @@ use quorate_crds::{
 
 use super::{Defaults, PodRow, PodTable, Sharing, Timeline, Times, Verdict, proofs};
 use crate::observed::{
-    GateState, ObservedWorkload, Pod, RefusedPods, ReplicaReport, Sight, Succession,
+    GateState, ObservedWorkload, Pod, RefusedPods, ReplicaReport, Sight,
     health::Lifetime,
     logs::Logs,
     plain_pods::PlainPods,
@@ -190,12 +190,7 @@ impl RolloutInputs {
     /// Whether a protected workload serves while one pod tries other content; `None` without one.
     #[must_use]
     pub fn can_spare_a_pod(&self) -> Option<bool> {
-        let workload = &self.workload.as_ref()?.state;
-        Some(match workload.succession {
-            Succession::Surge => true,
-            Succession::Recreate => false,
-            _ => workload.desired > 1,
-        })
+        Some(self.workload.as_ref()?.state.can_spare_a_pod())
     }
 
     /// Whether the protected workload is scaled to zero.
@@ -238,7 +233,7 @@ impl RolloutInputs {
         let has_canary = self
             .workload
             .as_ref()
-            .is_some_and(|workload| !workload.template.is_aside() && workload.can_wait());
+            .is_some_and(|workload| !workload.template.is_aside() && workload.can_halt());
         self.is_aside() && !(has_canary && self.can_spare_a_pod() == Some(true))
     }
 

@@ -1,9 +1,22 @@
-//! Reads a head's records of successful starts.
+//! Reads and extends a head's records of successful starts.
 //!
 //! *Code* stands for a pod spec: for a protected workload the whole spec of its template
 //! ([`Proof`]), and for a pod with a sidecar its images and commands ([`KnownStart`]).
 
-use quorate_crds::{KnownStart, Proof, Stall, head::Head};
+use quorate_crds::{KnownStart, Proof, RolloutState, Stall, head::Head};
+
+/// The most records of a successful start that the published Secret keeps.
+const MAX_PROOFS: usize = 8;
+
+/// The state with a further proof, if there is one.
+#[must_use]
+pub fn with(state: &RolloutState, new: Option<Proof>) -> RolloutState {
+    let all = new.into_iter().chain(state.proven.iter().cloned());
+    RolloutState {
+        proven: all.take(MAX_PROOFS).collect(),
+        ..state.clone()
+    }
+}
 
 /// The proof that a protected workload's code has worked with this content.
 #[must_use]

@@ -49,11 +49,15 @@ impl Times {
     /// How long gates have for their last check after a bake time that ends late.
     pub const LAST_GATE_CHECK: u64 = 10;
 
-    /// How much longer than the bake time a Deployment waits by itself. The operator ends the wait
+    /// How much longer than the bake time a workload waits by itself. The operator ends the wait
     /// before that, so a crash in its last seconds counts even if it is reported or handled late.
     pub const WAIT_MARGIN: i64 = 30;
     /// How long before the end of that wait the operator extends it, if it has yet to decide.
     pub const WAIT_RENEWAL: i64 = 20;
+    /// How long a change waits for the pods of a StatefulSet or DaemonSet to become old enough.
+    pub const AGEING: u64 = 120;
+    /// How long a renewal of a Secret that has passed speaks for the next ones.
+    pub const RENEWALS: i64 = 600;
     /// How long the errors of a pod that has just started do not count.
     pub const WARM_UP: u64 = 20;
     /// How long a step waits for a canary pod that does not report.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::{SignedDuration, Timestamp};
-use quorate_crds::{Rollout, Span, WorkloadKind, head::Head};
+use quorate_crds::{Rollout, Span, head::Head};
 use quorate_logs::WINDOW;
 
 use super::{is_implied, is_soon_after, standing_verdict, trial};
@@ -149,8 +149,7 @@ impl<'a> Chooser<'a> {
         chosen.extend(in_turns(peers, MAX_OLD_EACH, MAX_OLD));
 
         // A StatefulSet or DaemonSet deletes a pod, and its log, before the successor starts.
-        let has_members = (self.inputs.workload.as_ref())
-            .is_some_and(|workload| workload.reference.kind != WorkloadKind::Deployment);
+        let has_members = (self.inputs.workload.as_ref()).is_some_and(|workload| workload.is_set());
         let is_unread = |old: &Watched| has_members && chosen.iter().all(|of| of.uid != old.uid);
         let mut members: Vec<_> = old.into_iter().filter(is_unread).collect();
         members.sort_by_key(|pod| (pod.name.len(), pod.name.clone()));

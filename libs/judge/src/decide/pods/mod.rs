@@ -21,7 +21,7 @@ pub mod unseen;
 pub mod usual_exits;
 mod victims;
 
-use quorate_crds::{ActiveRollout, Rollout, Span, Strategy, head::Head};
+use quorate_crds::{ActiveRollout, Proof, Rollout, Span, Strategy, head::Head};
 use quorate_protection::bake;
 
 use super::{
@@ -93,6 +93,19 @@ pub fn started<'a>(head: &Head, inputs: &'a RolloutInputs) -> Vec<Exposure<'a>> 
     exposed.map(|of| exposure(&of.pod)).collect()
 }
 
+/// The record of how the ready pods have started on the published content.
+#[must_use]
+pub fn new_proof(head: &Head, inputs: &RolloutInputs) -> Option<Proof> {
+    let started = started(head, inputs).into_iter();
+    let ready = started.map(|exposure| exposure.pod).filter(|pod| pod.ready);
+    Some(Proof {
+        hash: head.hash.clone(),
+        code: inputs.code()?.clone(),
+        start: start_up(ready)?,
+        at: inputs.now,
+    })
+}
+
 /// The pods that have ended for good with a revision, by their own fault.
 fn ended(revision: i64, inputs: &RolloutInputs) -> impl Iterator<Item = Exposure<'_>> {
     let failed = inputs.pods.playing(Part::Failed);
@@ -141,6 +154,7 @@ pub fn starts(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Starts 
         deadline: rollout.progress_deadline().seconds().cast_signed(),
         window,
         are_surplus: has_surplus(head, inputs),
+        have_nothing_to_recover: have_nothing_to_recover(head, inputs),
         forgives: window == Window::Open,
     }
 }
@@ -158,6 +172,20 @@ fn has_surplus(head: &Head, inputs: &RolloutInputs) -> bool {
             !row.has(head) && origin.is_some_and(|origin| origin.version.is_empty())
         }),
     }
+}
+
+/// Whether a pod of a set that starts slowly can only be hanging. Its peers are healthy if some are
+/// ready, and no more are down than the strategy replaces at once.
+fn have_nothing_to_recover(head: &Head, inputs: &RolloutInputs) -> bool {
+    let Some(set) = (inputs.workload.as_ref()).filter(|of| of.is_set() && !of.keeps_data) else {
+        return false;
+    };
+    let staying = || inputs.pods.staying_fixed().map(|row| Stage::of(&row.pod));
+    let ready = staying().filter(|stage| *stage == Stage::Ready).count();
+    let away = staying().filter(|stage| stage.lacks_node()).count();
+    ready > 0
+        && ready + away + set.max_unavailable >= set.state.desired
+        && proofs::of_code(head, &set.template.code).is_some()
 }
 
 /// A bake time in seconds, extended to what the probes of these pods need.

@@ -73,9 +73,10 @@ impl Sides {
         let longest = wait
             .filter(|wait| wait.limit > 0)
             .map_or(i64::MAX, Wait::longest_trial);
+        let has_deadline = (inputs.workload.as_ref()).is_some_and(|workload| workload.can_halt());
         let needed = super::bake_time_of_head(head, rollout.bake_time, new, inputs)
             .cast_signed()
-            .min(longest);
+            .min(if has_deadline { longest } else { i64::MAX });
         let tried = times_at_work(new.clone(), head, inputs)
             .max()
             .map(u64::cast_signed);

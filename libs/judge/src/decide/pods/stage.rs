@@ -1,5 +1,7 @@
 //! What a pod is doing now. It says whether the pod is a witness, and whether it may be ended.
 
+use jiff::Timestamp;
+
 use crate::{
     decide::facts::Times,
     observed::{Pod, health::Incident},
@@ -110,4 +112,12 @@ pub const fn running_for(pod: &Pod) -> i64 {
 pub fn down_for(pod: &Pod) -> i64 {
     let health = &pod.health;
     health.lasting().map_or(0, |down| health.length(down))
+}
+
+/// The seconds for which its controller has counted a pod as ready. Kubelet may have reported that
+/// late, or to another operator.
+#[must_use]
+pub fn ready_for(pod: &Pod, now: Timestamp) -> Option<i64> {
+    let since = pod.health.ready_since.filter(|_| pod.ready)?;
+    Some(now.as_second() - since)
 }

@@ -37,6 +37,9 @@ pub struct Starts {
     /// Whether the new pods run in addition to those that serve, so that giving up on them costs
     /// nothing. Any other pod may be a database that recovers.
     pub are_surplus: bool,
+    /// Whether the pods of a StatefulSet or DaemonSet have no data to replay and no peer to wait
+    /// for, and run a pod spec whose start is known.
+    pub have_nothing_to_recover: bool,
     /// Whether a pod that has been well for a bake time makes up for its incidents.
     pub forgives: bool,
 }
@@ -133,7 +136,9 @@ impl Starts {
     fn limit(&self, pod: &Pod) -> i64 {
         let health = &pod.health;
         // A pod with a sidecar gets its old files back, and goes on running.
-        let is_spared = health.origin.is_none() || (self.are_surplus && !health.is_member);
+        let is_spared = health.origin.is_none()
+            || (self.are_surplus && !health.is_member)
+            || self.have_nothing_to_recover;
         let expected = if is_spared && !health.start.has_ready_containers {
             self.expected(pod)
         } else {

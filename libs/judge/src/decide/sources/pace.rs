@@ -8,7 +8,7 @@ use quorate_resolve::workload::Source;
 use super::{Hold, Holds, rejected};
 use crate::{
     decide::{
-        delivery::{halt, settle_time},
+        delivery::{halt, renewals, settle_time, stamp},
         facts::{RolloutInputs, Times, proofs, rollout_of},
         pods::{self, Stage, stage::running_for},
     },
@@ -124,8 +124,7 @@ impl Pace<'_> {
     fn risk(&self) -> Risk {
         match self.workload.state.succession {
             Succession::Surge => Risk::SurplusPod,
-            Succession::Recreate => Risk::Outage,
-            _ if self.workload.state.desired > 1 => Risk::OnePod,
+            _ if self.workload.state.can_spare_a_pod() => Risk::OnePod,
             _ => Risk::Outage,
         }
     }
@@ -229,7 +228,10 @@ impl Pace<'_> {
             .filter(|(_, entry)| entry.restored.is_some())
             .count();
         let changes = head.revision - first + 1 - 2 * i64::try_from(rollbacks).unwrap_or_default();
+        let is_delivered_renewal =
+            renewals::is_routine(head) && stamp::has_settled(&rollout_of(self.spec), head, inputs);
         changes >= RESTLESS_CHANGES
+            && !is_delivered_renewal
             && !self.is_settling(log)
             && self.outcome() == Outcome::Baking
             && pods::started(head, inputs)

@@ -10,7 +10,9 @@ mod passed;
 mod plain_pods;
 mod plans;
 mod releases;
+mod renewals;
 mod rotations;
+mod sets;
 pub mod shop;
 mod sides;
 

@@ -182,10 +182,11 @@ impl<'a> Aftermath<'a> {
         let failing = self.witnesses.iter().map(|witness| witness.pod);
         let failing: Vec<_> = failing.filter(|pod| self.keeps_failing(pod)).collect();
         let ends_others = self.case.inputs.workload.as_ref().is_some_and(|workload| {
-            matches!(
-                workload.state.succession,
-                Succession::Recreate | Succession::Parallel
-            )
+            workload.state.ends_all_first
+                || matches!(
+                    workload.state.succession,
+                    Succession::Recreate | Succession::Parallel
+                )
         });
         let one_is_enough = self.have_fixed_content() && !ends_others;
         let cannot_start = failing.iter().any(|pod| Stage::of(pod) != Stage::Unready);

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_crds::{Proof, ReplicaState, Rollout, RolloutState, Span, head::Head, undo};
+use quorate_crds::{ReplicaState, Rollout, RolloutState, Span, head::Head, undo};
 
 use crate::{
     decide::{
@@ -18,9 +18,6 @@ use crate::{
     },
     observed::{Log, Part, Pod, ReplicaReport},
 };
-
-/// The most records of a successful start that the published Secret keeps.
-const MAX_PROOFS: usize = 8;
 
 /// Whether the published revision is good to roll back to.
 ///
@@ -195,14 +192,6 @@ pub fn choices(rollout: &Rollout, head: &Head, log: &Log, inputs: &RolloutInputs
     [newest].into_iter().chain(passed).collect()
 }
 
-pub(super) fn with_proof(state: &RolloutState, new: Option<Proof>) -> RolloutState {
-    let all = new.into_iter().chain(state.proven.iter().cloned());
-    RolloutState {
-        proven: all.take(MAX_PROOFS).collect(),
-        ..state.clone()
-    }
-}
-
 /// Whether the published content has passed its trial.
 #[must_use]
 pub fn has_passed_trial(head: &Head, inputs: &RolloutInputs) -> bool {
@@ -237,21 +226,10 @@ pub fn record_proof(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> O
     if is_baking && !has_passed() {
         return None;
     }
-    let started = pods::started(head, inputs);
-    let ready = started
-        .iter()
-        .map(|exposure| exposure.pod)
-        .filter(|pod| pod.ready);
-    let start = pods::start_up(ready)?;
+    let new = pods::new_proof(head, inputs)?;
     if pods::of_head(rollout, head, inputs).is_suspect() {
         return None;
     }
-    let new = Proof {
-        hash: head.hash.clone(),
-        code: code.clone(),
-        start,
-        at: inputs.now,
-    };
-    let state = with_proof(state, Some(new));
+    let state = proofs::with(state, Some(new));
     Some(Action::UpdateRollout(Box::new(state)))
 }

@@ -11,7 +11,7 @@ use quorate_crds::{
     RolledBack, Rollout, RolloutState, head::Head, pod_id,
 };
 
-use super::{Case, good::with_proof, implied_gates::has_failed_for_refusals, offers, returns};
+use super::{Case, implied_gates::has_failed_for_refusals, offers, returns};
 use crate::{
     decide::{
         facts::{DecisionInput, RolloutInputs, Times, Verdict, proofs},
@@ -22,7 +22,7 @@ use crate::{
         rejections::{Facts, Failure, Rejections, next_try, pause_after},
     },
     observed::{
-        ObservedWorkload, Pod, ReplicaReport,
+        Pod, ReplicaReport, Succession,
         health::{ExitCause, Incident},
     },
 };
@@ -242,7 +242,8 @@ impl Rollback<'_> {
     }
 
     /// How the pods have failed. A controller stops by itself at a pod that cannot start, but only
-    /// a Deployment waits at one that works for a while.
+    /// the wait holds it at one that works for a while. A parallel StatefulSet ignores that wait
+    /// before Kubernetes 1.34.
     fn failure(&self, new: &Rejection) -> Failure {
         let inputs = self.inputs;
         let deadline = self.rollout.progress_deadline().seconds().cast_signed();
@@ -257,7 +258,8 @@ impl Rollback<'_> {
             RollbackCause::Crashed => self.has_passed && failed().all(has_only_failed_starts),
             _ => false,
         };
-        let can_wait = (inputs.workload.as_deref()).is_some_and(ObservedWorkload::can_wait);
+        let can_wait = (inputs.workload.as_deref())
+            .is_some_and(|of| of.can_wait() && of.state.succession != Succession::Parallel);
         let wait = inputs.workload.as_ref().and_then(|workload| workload.wait);
         let can_outwait =
             |seconds: u64| wait.is_some_and(|of| of.longest_trial() >= seconds.cast_signed());
@@ -357,7 +359,7 @@ pub fn try_with_new_code(context: &DecisionInput<'_>, head: &Head) -> Option<Rol
         code: code.clone(),
         ..proof.clone()
     });
-    Some(with_proof(&next, inherited))
+    Some(proofs::with(&next, inherited))
 }
 
 /// The record of the published content, if the content has returned from a rollback and has not

@@ -105,6 +105,8 @@ pub(super) enum Advice {
     JudgeSlowStart(String),
     /// This pod may hang or only be slow, and its change has been corrected or rolled back.
     EndSlowStart(String),
+    /// This member of an ordered StatefulSet may be waiting for higher ones, which wait for it.
+    StartMembersTogether(String),
     /// The sidecar of this pod does not take the files.
     ReadSidecarLog(String),
     /// This pod, or else the events, show the cause, which need not be the change.
@@ -336,6 +338,10 @@ impl Advice {
             Self::EndSlowStart(pod) => {
                 format!("if it hangs, run `kubectl delete pod {pod} -n {namespace}`")
             }
+            Self::StartMembersTogether(pod) => format!(
+                "if {pod} needs those members, run `kubectl delete {target} --cascade=orphan`, and \
+                 create the StatefulSet again with `podManagementPolicy: Parallel`"
+            ),
             Self::ReadSidecarLog(pod) => format!(
                 "find the cause with `kubectl logs {pod} -n {namespace} -c quorate-sidecar`"
             ),

@@ -31,6 +31,7 @@ fn judge(pod: &Pod, crashes: i32) -> Finding<'_> {
         deadline: 600,
         window: Window::Open,
         are_surplus: true,
+        have_nothing_to_recover: false,
         forgives: false,
     };
     let trial = trial(pod, &[]);

@@ -1,4 +1,5 @@
 use quorate_crds::names::LOWERED;
+use serde_json::json;
 
 use super::*;
 
@@ -98,4 +99,26 @@ fn scaling_a_halt_lowers_nothing() {
         admitted(&scaled, &halted, wait)["spec"]["strategy"]["rollingUpdate"]["maxSurge"].clone()
     };
     assert_eq!([None, Some(90)].map(surge), ["25%", "1%"]);
+}
+
+#[test]
+fn a_set_keeps_its_wait_only_with_its_template() {
+    let kind = json!({"kind": "StatefulSet", "spec": {"strategy": null}});
+    let set = |patch: Value| deployment(&[&kind, &json!({"spec": patch})]);
+    let waiting = set(json!({"minReadySeconds": 90}));
+    let release = json!({"template": {"spec": {"hostNetwork": true}}});
+    let mut undone = waiting.clone();
+    undone["spec"]["template"]["metadata"]["annotations"][STAMP] = json!("r1");
+    #[rustfmt::skip]
+    let cases = [
+        ("replace", set(json!({})), &waiting, None, json!(90)),
+        ("a release", set(release.clone()), &waiting, Some(25), json!(25)),
+        ("one whose pods are unknown", set(release), &waiting, None, json!(null)),
+        ("an undo", waiting.clone(), &undone, None, json!(null)),
+        ("a single pod", set(json!({"replicas": 1})), &waiting, Some(90), json!(null)),
+    ];
+    for (case, new, old, wait, expected) in cases {
+        let result = admitted(&new, old, wait);
+        assert_eq!(result["spec"]["minReadySeconds"], expected, "{case}");
+    }
 }

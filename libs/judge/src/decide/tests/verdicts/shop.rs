@@ -106,6 +106,8 @@ impl Shop {
                 },
                 generation: 1,
                 shares_a_volume: false,
+                keeps_data: true,
+                max_unavailable: 1,
                 restart_cost: quorate_protection::restart::RestartCost::Nothing,
                 template: TemplateId {
                     stamp: Some("2".into()),
@@ -464,6 +466,7 @@ impl Shop {
             workload: &self.workload.state,
             restart: &from_value::<RestartStatus>(restart).unwrap(),
             head: &self.head,
+            is_cure: self.sides().row == pods::Row::Cure,
             starts: pods::starts(&rollout_of(&self.spec), &self.head, &inputs),
             peers: Peers {
                 pods: inputs.pods.fixed().map(|row| &row.pod).collect(),
@@ -543,6 +546,7 @@ fn health(doing: Doing, now: i64) -> PodHealth {
     PodHealth {
         listed_at: now,
         transition: changes.clone().chain([began]).max(),
+        ready_since: changes.clone().chain([began]).max(),
         changed_at: changes.fold(began, i64::max),
         is_backing_off: incidents.iter().any(|incident| incident.exit.is_some()),
         incidents,

@@ -13,6 +13,7 @@ mod read_configs;
 mod release;
 mod slow_start;
 mod state;
+mod stranded;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

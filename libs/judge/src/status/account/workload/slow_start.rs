@@ -18,6 +18,7 @@ pub(super) fn explain(facts: &Facts<'_>, reading: Reading) -> Reading {
     let starts = starts(&rollout, facts.head, facts.inputs);
     let is_slow = |PodRow { pod, .. }: &&PodRow| {
         Stage::of(pod) == Stage::Starting
+            && !starts.have_nothing_to_recover
             && (starts.expected(pod)..starts.deadline).contains(&running_for(pod))
     };
     let Some(slow) = facts.inputs.pods.staying_fixed().find(is_slow) else {

@@ -5,12 +5,12 @@ use quorate_crds::{
 };
 use quorate_resolve::{ProblemKind, Problems};
 
-use super::{Facts, lost_node, missing_copies, plain_pods, pods, slow_start};
+use super::{Facts, lost_node, missing_copies, plain_pods, pods, slow_start, stranded};
 use crate::{
     Reason,
     decide::{
         ApplyOutcome, BlockReason, RestoreReason,
-        delivery::{halt, settle_time, strays::Strays},
+        delivery::{halt, set_wait::SetWait, settle_time, strays::Strays},
         facts::{Kept, PodRow, Stay, Times, proofs, words::name_list},
         pods::Row,
         sources::Hold,
@@ -104,7 +104,8 @@ pub(super) fn read(facts: &Facts<'_>, current: Option<&WorkloadChange>) -> Readi
     let reading = if facts.inputs.wants_no_pods() {
         at_zero(reading)
     } else {
-        let reading = lost_node::explain(facts, slow_start::explain(facts, reading));
+        let reading = stranded::explain(facts, slow_start::explain(facts, reading));
+        let reading = lost_node::explain(facts, reading);
         missing_copies::explain(facts, reading)
     };
     let difference = differing_secrets(facts.findings);
@@ -198,12 +199,24 @@ fn inspection(facts: &Facts<'_>) -> Advice {
 fn taken_back(facts: &Facts<'_>, rollback: &RolledBack) -> Reading {
     let advice = for_workload(facts, Advice::after(facts.head, rollback));
     let mut reading = Reading::new(State::TakenBack, About::Rejected, &rollback.reason, advice)
-        .after(facts.config, facts.head, rollback);
+        .after(facts.config, facts.head, rollback)
+        .and(unwritten_rollback(facts));
     if pods::most_fail_with_published_content(facts) {
         (reading.old_pods_fail, reading.advice) = (true, Some(Advice::FindOutage));
         reading = reading.and("the pods now fail without the change too".to_owned());
     }
     with_waiting_pod(facts, reading)
+}
+
+/// Says so while the workload still has the template of the rejected change.
+fn unwritten_rollback(facts: &Facts<'_>) -> Option<String> {
+    let (head, workload) = (facts.head, facts.workload);
+    let rejection = head.rollout_state.rejected(workload.current()?.hash()?)?;
+    let is_pending = facts.restart?.state == RestartState::Pending;
+    (rejection.stands() && is_pending).then(|| {
+        "the rollback has yet to be written to the workload, so new pods still get the change"
+            .into()
+    })
 }
 
 /// The state when pods fail, and no trial blames a change for it.
@@ -297,13 +310,23 @@ fn in_progress(facts: &Facts<'_>) -> Reading {
             None => with_waiting_pod(facts, Reading::plain(State::RollingOut, About::Current)),
         };
     }
+    let sides = facts.sides();
     if restart == Some(RestartState::Pending) {
-        let settle_time = settle_time(&facts.config.spec);
-        let cause = format!("further changes can join it for {settle_time}");
+        let set = SetWait {
+            head: facts.head,
+            workload: facts.workload,
+            inputs: facts.inputs,
+            sides: &sides,
+        };
+        let cause = if set.has_only_to_age() {
+            "its pods have only just started, so it begins within two minutes".to_owned()
+        } else {
+            let settle_time = settle_time(&facts.config.spec);
+            format!("further changes can join it for {settle_time}")
+        };
         return Reading::new(State::Waiting, About::Current, &cause, None);
     }
     let trying = |cause: &str, advice| Reading::new(State::Trying, About::Current, cause, advice);
-    let sides = facts.sides();
     let mut suspect_gates = (facts.inputs.gates.iter()).filter(|(_, gate)| gate.is_suspect());
     let reading = match sides.row {
         Row::Passed | Row::Cure => Reading::plain(State::RollingOut, About::Current),
