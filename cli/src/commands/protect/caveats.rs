@@ -4,11 +4,11 @@ use quorate_crds::WorkloadKind;
 use quorate_injection::request::list;
 use quorate_protection::{
     pacing::{OtherOwner, other_owner},
-    restart::{FirstBatch, strategy},
+    restart::{FirstBatch, keeps_data, strategy},
 };
 use quorate_resolve::workload::{Content, copies, references};
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::dependencies;
 use crate::protection::{controller, has_stamp, keeps_its_pods};
@@ -40,6 +40,9 @@ pub fn of(kind: WorkloadKind, workload: &Value, content: &Content) -> Vec<Caveat
         reloader(workload),
         owner(workload),
         copied_sources(template, content),
+        reloading_container(template, content),
+        written_data(workload),
+        scale_up(kind, workload),
         dependencies::of_the_webhook(kind, workload),
         (!has_stamp(workload) && !keeps_its_pods(workload)).then(|| {
             caveat(
@@ -126,20 +129,19 @@ fn first_batch(kind: WorkloadKind, workload: &Value) -> Option<Caveat> {
         };
         let message = format!("the rolling update ends {all} first, {outage}");
         caveat("Outage", message)
-    } else if kind == WorkloadKind::Deployment {
+    } else {
         let seconds = workload["spec"]["minReadySeconds"].as_u64().unwrap_or(0);
         let owner = match other_owner(workload)? {
             OtherOwner::Manager(manager) => &format!("{manager} owns"),
             OtherOwner::Manifest => "the applied manifest sets",
             OtherOwner::Unknown => "managedFields does not show who owns",
         };
+        let harm = match kind {
+            WorkloadKind::Deployment => "a failing release is not halted",
+            _ => "a late failure may reach all pods",
+        };
         let message = format!(
-            "{owner} minReadySeconds, so the first new pods get {seconds} s as a canary, and not the bake time, and a failing release is not halted: remove that field from the manifest, or if you cannot, set it to 60 so that the rollout at least waits"
-        );
-        caveat("NoCanaryWait", message)
-    } else {
-        let message = format!(
-            "a {kind:?} does not wait at its first new pod, so a late failure may reach all pods before it is rolled back"
+            "{owner} minReadySeconds, so the first new pods get {seconds} s as a canary, and not the bake time, and {harm}: remove that field from the manifest, or if you cannot, set it to 60 so that the rollout at least waits"
         );
         caveat("NoCanaryWait", message)
     })
@@ -187,13 +189,56 @@ fn copied_sources(template: &Value, content: &Content) -> Option<Caveat> {
     Some(caveat("NoReloads", message))
 }
 
+/// A container that exists to tell the application of new files, while it mounts a copied source.
+fn reloading_container(template: &Value, content: &Content) -> Option<Caveat> {
+    let (spec, copied) = (&template["spec"], copies(&content.bundle));
+    let is_reloader = |container: &Value| {
+        let texts = ["name", "image"].map(|field| container[field].as_str().unwrap_or_default());
+        texts.iter().any(|text| text.contains("reload"))
+    };
+    let mounts_a_copy = |container: &Value| {
+        let is_mounted = |volume: &&Value| {
+            let mut mounts = list(&container["volumeMounts"]).iter();
+            mounts.any(|mount| mount["name"] == volume["name"])
+        };
+        let volumes: Vec<_> = list(&spec["volumes"]).iter().filter(is_mounted).collect();
+        let own = json!({"spec": {"containers": [container], "volumes": volumes}});
+        (references(&own).iter())
+            .any(|of| !of.usage.is_read_once && copied.contains_key(&of.source))
+    };
+    let mut containers = list(&spec["containers"])
+        .iter()
+        .chain(list(&spec["initContainers"]));
+    let found = containers.find(|container| is_reloader(container) && mounts_a_copy(container))?;
+    let message = format!(
+        "the container {} seems to reload the application when a file changes, and protection turns each such reload into a restart of all pods: list its sources in quorate.io/live to keep the reloads, which are then not protected",
+        found["name"].as_str().unwrap_or_default()
+    );
+    Some(caveat("ReloadingContainer", message))
+}
+
+fn written_data(workload: &Value) -> Option<Caveat> {
+    let message = "a rollback restores ConfigMaps and Secrets, and not what a pod has written to its volume with a bad value, such as a shorter retention";
+    keeps_data(workload).then(|| caveat("WrittenData", message))
+}
+
+fn scale_up(kind: WorkloadKind, workload: &Value) -> Option<Caveat> {
+    let added = match kind {
+        WorkloadKind::StatefulSet => "a member that is added",
+        WorkloadKind::DaemonSet => "a node that is added",
+        WorkloadKind::Deployment | WorkloadKind::Rollout => return None,
+    };
+    let message =
+        format!("{added} during the bake time gets the change, so a scale-up enlarges the canary");
+    (FirstBatch::of(kind, workload).waits).then(|| caveat("ScaleUp", message))
+}
+
 #[cfg(test)]
 mod tests {
     use quorate_crds::{
         WorkloadKind::{DaemonSet, Deployment, StatefulSet},
         names::STAMP,
     };
-    use serde_json::json;
 
     use super::*;
 
@@ -237,10 +282,12 @@ mod tests {
             (Deployment, 3, "type: Recreate", "Outage"),
             (Deployment, 0, "type: Recreate", "NoPods"),
             (StatefulSet, 1, "rollingUpdate: {partition: 0}", "Outage"),
-            (StatefulSet, 2, "rollingUpdate: {partition: 1}", "Partition NoCanaryWait"),
+            (StatefulSet, 2, "rollingUpdate: {partition: 1}", "Partition ScaleUp"),
+            (StatefulSet, 3, "type: Recreate", "Outage"),
             (StatefulSet, 1, "type: OnDelete", "OnDelete"),
             (DaemonSet, 1, "rollingUpdate: {maxSurge: 0, maxUnavailable: 1}", "Outage"),
-            (DaemonSet, 1, "rollingUpdate: {maxSurge: 1, maxUnavailable: 0}", "NoCanaryWait"),
+            (DaemonSet, 1, "rollingUpdate: {maxSurge: 1, maxUnavailable: 0}", ""),
+            (DaemonSet, 2, "rollingUpdate: {maxSurge: 0, maxUnavailable: 1}", "ScaleUp"),
         ];
         for (kind, pods, strategy, expected) in cases {
             let fields = match kind {
@@ -254,6 +301,14 @@ mod tests {
             };
             assert_eq!(reasons(kind, &fields), expected, "{kind:?} {fields}");
         }
+    }
+
+    #[test]
+    fn a_claim_and_a_sets_own_wait_are_named() {
+        let claim = "spec: {replicas: 3, volumeClaimTemplates: [{}]}";
+        assert_eq!(reasons(StatefulSet, claim), "WrittenData ScaleUp");
+        let own = "metadata: {managedFields: []}, spec: {replicas: 3}";
+        assert_eq!(reasons(StatefulSet, own), "NoCanaryWait");
     }
 
     #[test]

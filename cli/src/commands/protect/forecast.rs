@@ -105,7 +105,7 @@ impl Forecast {
                 () if spec["workload"]["releases"] != true => Outcome::NotCovered,
                 () if canary == 0 => Outcome::NotTried,
                 () if is_outage => Outcome::ReportedDuringOutage,
-                () if batch.waits => Outcome::Halted,
+                () if batch.waits && kind == WorkloadKind::Deployment => Outcome::Halted,
                 () => Outcome::Reported,
             },
             pods: batch.pods,

@@ -1,9 +1,10 @@
-//! How much longer a deploy tool waits for a protected Deployment. Pure.
+//! How much longer a deploy tool waits for a protected workload. Pure.
 
 use quorate_crds::{Rollout, Span, WorkloadKind};
 use quorate_protection::{
     bake::{self, DEFAULT_SETTLE_TIME},
     pacing,
+    restart::{FirstBatch, strategy},
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -36,10 +37,13 @@ impl AddedTime {
         let own = span(&spec["rollout"]["bakeTime"]);
         let asked = own.or(Rollout::default().for_workload().bake_time);
         let wanted = bake::seconds(asked, own.is_some(), readiness_probes(workload).map(notice));
-        let longest = pacing::wait(workload).map(|wait| wait.longest_trial().cast_unsigned());
+        let is_deployment = kind == WorkloadKind::Deployment;
+        let longest = (pacing::wait(kind, workload).filter(|_| is_deployment))
+            .map(|wait| wait.longest_trial().cast_unsigned());
         let bake_seconds = wanted.min(longest.unwrap_or(wanted));
-        let is_rolling = workload["spec"]["strategy"]["type"] != "Recreate";
-        (kind == WorkloadKind::Deployment && is_rolling).then(|| Self {
+        let is_rolling = strategy(workload)["type"] != "Recreate";
+        let waits = (is_deployment && is_rolling) || FirstBatch::of(kind, workload).waits;
+        waits.then(|| Self {
             settle_time: span(&spec["restart"]["settleTime"]).unwrap_or(DEFAULT_SETTLE_TIME),
             bake_time: Span::of_seconds(bake_seconds),
             cut_from: (bake_seconds < wanted).then(|| Span::of_seconds(wanted)),

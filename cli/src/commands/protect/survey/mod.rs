@@ -41,7 +41,9 @@ use crate::{
 };
 
 /// The warnings that hold for most workloads, or that another part of a row shows.
-const NO_OBSTACLES: [&str; 6] = [
+const NO_OBSTACLES: [&str; 8] = [
+    "ScaleUp",
+    "WrittenData",
     "ReplacesPods",
     "NoReloads",
     overlap::SINGLE_POD,
@@ -222,7 +224,6 @@ impl Place<'_> {
         let batch = FirstBatch::of(kind, object);
         let needs_probe = !batch.waits && batch.ended < batch.pods;
         all.retain(|caveat| match caveat.reason {
-            "NoCanaryWait" => kind == WorkloadKind::Deployment,
             "NoReadinessProbe" => needs_probe,
             reason => !NO_OBSTACLES.contains(&reason),
         });

@@ -79,10 +79,12 @@ fn a_row_follows_the_strategy() {
         (Deployment, "replicas: 3, strategy: {type: Recreate}", "outage, rolled back | outage, reported | 3 of 3 | 0s | crashes | Outage"),
         (Deployment, "replicas: 3, paused: true", "not tried | not tried | 0 of 3 | 0s | crashes | Paused"),
         (Deployment, "replicas: 0", "not tried | not tried | 0 of 0 | 0s | crashes | NoPods"),
-        (StatefulSet, "replicas: 3", "rolled back | reported | 1 of 3 | 0s | crashes | NoReadinessProbe"),
+        (StatefulSet, "replicas: 3", "rolled back | reported | 1 of 3 | 1m | crashes"),
+        (StatefulSet, "replicas: 3, minReadySeconds: 0", "rolled back | reported | 1 of 3 | 0s | crashes | NoReadinessProbe,NoCanaryWait"),
+        (StatefulSet, "replicas: 3, updateStrategy: {type: Recreate}", "outage, rolled back | outage, reported | 3 of 3 | 0s | crashes | Outage"),
         (StatefulSet, "replicas: 1", "outage, rolled back | outage, reported | 1 of 1 | 0s | crashes | Outage"),
-        (StatefulSet, "replicas: 3, updateStrategy: {rollingUpdate: {partition: 3}}", "not tried | not tried | 0 of 3 | 0s | crashes | NoReadinessProbe,Partition"),
-        (DaemonSet, "updateStrategy: {rollingUpdate: {maxUnavailable: 25%}}", "rolled back | reported | 2 of 5 | 0s | crashes | NoReadinessProbe"),
+        (StatefulSet, "replicas: 3, updateStrategy: {rollingUpdate: {partition: 3}}", "not tried | not tried | 0 of 3 | 0s | crashes | Partition"),
+        (DaemonSet, "updateStrategy: {rollingUpdate: {maxUnavailable: 25%}}", "rolled back | reported | 2 of 5 | 1m | crashes"),
     ];
     for (kind, spec, expected) in cases {
         assert_eq!(
@@ -120,6 +122,25 @@ fn a_row_follows_the_pods_and_the_namespaces_label() {
     );
     assert!(row(&snapshot).starts_with("not covered | not covered"));
     assert_eq!(survey(&snapshot).summary.requested, 1);
+}
+
+#[test]
+fn a_reloader_beside_the_application_is_named() {
+    for (container, is_named) in [
+        ("name: config-reloader, volumeMounts: [name: v]", true),
+        ("image: configmap-reload:1, volumeMounts: [name: v]", true),
+        ("name: config-reloader, volumeMounts: [name: tmp]", false),
+        ("name: exporter, volumeMounts: [name: v]", false),
+    ] {
+        let pod = format!(
+            "containers: [{{name: app, volumeMounts: [name: v]}}, {{{container}}}],
+             volumes: [{{name: v, configMap: {{name: web}}}}, name: tmp]"
+        );
+        let mut snapshot = with_workload(StatefulSet, "replicas: 2", &pod);
+        snapshot.add_source(false, &object("data: {a: b}"));
+        let row = row(&snapshot);
+        assert_eq!(row.contains("ReloadingContainer"), is_named, "{row}");
+    }
 }
 
 #[test]
