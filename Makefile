@@ -181,7 +181,7 @@ twins: tools restored ## runs drawn scenarios with and without Quorate, and comp
 .PHONY: test-versions
 test-versions: tools restored ## runs tests of chart, injection, policies, rollouts and locks on other API servers, and prints a table; K8S="1.31.14 1.37.2" selects versions
 	@$(TOGETHER) '$(CARGO) build --workspace $(UNTESTED) --bins --test it $(NOTED)' '$(KUBE) && $(HELM_PROGRAM) && $(NODE)'
-	@hack/versions.py $(MESSAGES) $(or $(K8S),1.31.14 1.35.4 1.37.2)
+	@hack/versions.py $(MESSAGES) $(or $(K8S),1.31.14 1.35.4 1.37.2 1.38.0)
 
 .PHONY: dashboard dashboard-trace dashboard-pictures with-operator
 DASHBOARD := target/debug/with-operator tests/dashboard/run.sh

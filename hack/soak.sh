@@ -67,7 +67,7 @@ soak UPGRADE_FROM=oldest quorate-tests helm_upgrade::
 soak "$seed" quorate-tour released::guides
 soak "$seed" quorate-tour node_service::
 soak "$seed" quorate-tests watchers::compared:: node::releases:: node::starts:: node::nodes:: \
-  node::outages:: node::defaults:: a_loop_of_exits node::log_gate:: node::failed_pods::
+  node::outages:: node::defaults:: a_loop_of_exits node::log_gate:: node::failed_pods:: node::sets::
 soak REQUESTS=5000 quorate-sim-api-server cluster::
 target/debug/with-cluster --node python3 -B -m unittest discover -v tests/spring -p test_spring.py ||
   failed+=(tests/spring)
@@ -83,8 +83,9 @@ make "${twins[@]}" || failed+=("make ${twins[*]}")
 # The same with bad settings.
 twins=(twins SEEDS=30 "FROM=$((10000000000 + ${twins[2]#FROM=}))")
 make "${twins[@]}" || failed+=("make ${twins[*]}")
-# Starts during a change, lost nodes, and then outages of the API server for both ways of delivery.
-for _ in starts nodes outages outages-with-sidecars; do
+# Starts during a change, lost nodes, outages of the API server for both ways of delivery, and then
+# the wait of StatefulSets and DaemonSets.
+for _ in starts nodes outages outages-with-sidecars sets; do
   twins=(twins SEEDS=40 "FROM=$((10000000000 + ${twins[2]#FROM=}))")
   make "${twins[@]}" || failed+=("make ${twins[*]}")
 done

@@ -33,7 +33,7 @@ jobs:
     strategy:
       fail-fast: false
       # The oldest and the newest of docs/install.md.
-      matrix: {kubernetes: [1.31.14, 1.37.2]}
+      matrix: {kubernetes: [1.31.14, 1.37.2, 1.38.0]}
     steps:
     - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       with: {persist-credentials: false}

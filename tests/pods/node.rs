@@ -11,6 +11,7 @@ mod nodes;
 mod outages;
 mod quotas;
 mod releases;
+mod sets;
 mod sharing;
 mod starts;
 mod startup;

@@ -52,7 +52,7 @@ pub async fn cluster() -> Option<Turn> {
 }
 
 /// Returns a folder with the files of each image, or the reason why they cannot be built here.
-fn files_of_images() -> Result<PathBuf, String> {
+pub fn files_of_images() -> Result<PathBuf, String> {
     let script = root().join("tests/interop/watchers/build.sh");
     let run = Command::new(script)
         .stderr(Stdio::inherit())

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use crate::{
     configs, gate,
     scenario::{
-        Content, Defect, Delivery, Flaw, Gate, Keys, Kind, Scenario, SourceUse, Spelling, Strategy,
+        Content, Defect, Delivery, Event, Flaw, Gate, Keys, Kind, Scenario, SourceUse, Spelling,
+        Strategy,
     },
     time::{BAKE_TIME, FAILURE_THRESHOLD, PROBE_PERIOD, PROGRESS_DEADLINE, SETTLE_TIME, span},
 };
@@ -247,6 +248,7 @@ pub fn workload(scenario: &Scenario, version: Version, is_protected: bool) -> Va
             "replicas": version.replicas, "serviceName": APP,
             "updateStrategy": stateful_strategy(spelling),
             "podManagementPolicy": if is_parallel { "Parallel" } else { "OrderedReady" },
+            "volumeClaimTemplates": scenario.has(Event::UncleanState).then(claims),
             "ordinals": (first_ordinal > 0).then(|| json!({"start": first_ordinal})),
         }),
         Kind::DaemonSet { max_unavailable } => {
@@ -275,6 +277,12 @@ pub fn template(scenario: &Scenario, version: Version) -> Value {
         metadata["annotations"] = json!({"checksum/settings": version.settings.to_string()});
     }
     json!({"metadata": metadata, "spec": pod(scenario, version)})
+}
+
+/// The volume of a member that has data to recover.
+fn claims() -> Value {
+    json!([{"metadata": {"name": "data"}, "spec": {"accessModes": ["ReadWriteOnce"],
+        "resources": {"requests": {"storage": "1Gi"}}}}])
 }
 
 fn deployment_strategy(strategy: Strategy) -> Value {

@@ -177,7 +177,7 @@
 
 - name: never ready
   application: nginx
-  # The pod of a DaemonSet is no surplus pod, so it gets the deadline.
+  # The only pod of a DaemonSet has no healthy peer, so it gets the deadline.
   config: {rollout: {progressDeadline: 30s}}
   steps:
   - {change: {listen 8080: listen 8081}, ends: RolledBack, serves: greeting one}

@@ -6,6 +6,7 @@ pub mod halts;
 mod nodes;
 mod outages;
 mod releases;
+mod sets;
 mod starts;
 mod trials;
 
@@ -51,6 +52,9 @@ fn only_if(is_possible: bool, weight: u64) -> u64 {
 }
 
 pub fn scenario(seed: u64) -> Scenario {
+    if seed >= sets::FIRST_SEED {
+        return sets::scenario(&Dice(Random::from_seed(&format!("sets {seed}"))), seed);
+    }
     if seed >= outages::FIRST_SEED {
         return outages::scenario(&Dice(Random::from_seed(&format!("outages {seed}"))), seed);
     }

@@ -1,4 +1,4 @@
-//! What the highest seeds draw: an outage of the API server or a full quota of Secrets, at any
+//! What these seeds draw: an outage of the API server or a full quota of Secrets, at any
 //! moment of a good or bad change.
 
 use quorate_harness::outage::Outage::{self, Frozen, Stopped};

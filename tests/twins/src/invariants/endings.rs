@@ -46,8 +46,7 @@ fn judge(scenario: &Scenario, history: &History, ending: &Ending) -> Option<Viol
                 .content
                 .is_some_and(|read| read.password < occurrence.content.password)
     };
-    let is_locked_out =
-        scenario.workload.is_rolling_deployment() && history.occurrences.iter().any(is_revoked);
+    let is_locked_out = history.occurrences.iter().any(is_revoked);
     let pod = ending.pod.clone();
     if was_always(Activity::Ready) && ending.means == Means::Deletion {
         Some(Violation::ReadyPodDeleted { pod })

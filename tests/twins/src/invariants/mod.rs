@@ -5,6 +5,7 @@ mod configs;
 mod endings;
 mod outages;
 mod releases;
+mod sets;
 mod sources;
 mod starts;
 #[cfg(test)]
@@ -77,6 +78,8 @@ pub enum Violation {
     TwoPodsEndedAtOnce {
         pod: String,
     },
+    /// A good change has taken more pods of a set out of service than its strategy allows.
+    TooManyPodsEnded,
     /// A pod was ended for a config without the health gate, or although nothing was broken.
     NeedlessEviction {
         pod: String,
@@ -128,6 +131,7 @@ impl Violation {
             | Self::MemberEndedWhileOthersAreDown { .. }
             | Self::StartCutShort { .. }
             | Self::NeedlessEviction { .. }
+            | Self::TooManyPodsEnded
             | Self::TwoPodsEndedAtOnce { .. } => Invariant::Endings,
             Self::GoodChangeLost
             | Self::ReleaseLost
@@ -169,6 +173,7 @@ pub fn violations(scenario: &Scenario, history: &History) -> Vec<Violation> {
     found.extend(endings::violations(scenario, history));
     found.extend(sources::needless_restart(history));
     found.extend(canary::violations(scenario, history));
+    found.extend(sets::violation(scenario, history));
     found.extend(releases::violations(scenario, history));
     found
 }
