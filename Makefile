@@ -8,7 +8,7 @@ export PROPTEST_RNG_SEED ?= 20261201
 # The number of concurrent test programs, and of concurrent tests in each. End-to-end tests mostly
 # wait.
 JOBS ?= 3
-THREADS ?= --threads 2 --threads quorate-tests=6
+THREADS ?= --threads 2 --threads quorate-tests=4
 
 SUITE := target/debug/suite
 MESSAGES := target/suite/messages.json
@@ -139,10 +139,12 @@ build-test: tools restored
 	@hack/cache.sh save-rust || echo "The libraries of Rust are not saved for other clones" >&2
 	@hack/skew.sh >/dev/null || true # after the libraries are saved; its test reports a failure
 
-# With AFTER=REPORT, it leaves out the tests of that earlier run.
+# With AFTER=REPORT, it leaves out the tests of that earlier run, and with WITHOUT=FILE those that
+# the file names.
 test-all: build-test ## runs all tests but those of soak; TEST=NAME selects those whose names contain it
 	@$(call DOC,--workspace)
-	@$(RUN) $(AFTER:%=--after %) $(DOC_RESULTS) $(MESSAGES)
+	@$(RUN) $(AFTER:%=--after %) $(if $(WITHOUT),$$(sed -n 's/^[a-z]/--skip &/p' $(WITHOUT))) \
+	  $(DOC_RESULTS) $(MESSAGES)
 
 test-pure: restored ## runs the quick tests that need no API server
 	@$(CARGO) build --workspace $(UNTESTED) --exclude quorate-tests --exclude quorate-tour --bins --tests $(NOTED)
@@ -237,7 +239,7 @@ scale: tools restored ## measures growth to 5,000 sidecars and 10,000 configs
 bench-resolve: ## measures resolving 10, 1,000 and 100,000 keys, and what a worker process adds
 	$(CARGO) bench -p quorate-resolve -p quorate-resolver -p quorate-bench --bench resolve --bench worker
 
-soak: $(if $(PART),soak-$(PART),build-test) ## runs property tests and tests with faults a hundred times as long; QUORATE_SEED= repeats a run; PART=nightly only repeats the tests of each commit with more seeds, applications and releases; PART=fresh only runs demo and test in a new clone with empty caches; PART=tenant runs a hostile tenant beside a good one instead, for QUORATE_SOAK=600 seconds
+soak: $(if $(PART),soak-$(PART),build-test) ## runs property tests and tests with faults a hundred times as long; QUORATE_SEED= repeats a run; PART=nightly only runs the tests that CI leaves out, and repeats the others with more seeds, applications and releases; PART=fresh only runs demo and test in a new clone with empty caches; PART=tenant runs a hostile tenant beside a good one instead, for QUORATE_SOAK=600 seconds
 	@$(if $(PART),:,hack/soak.sh)
 
 .PHONY: soak-nightly soak-fresh

@@ -2,8 +2,8 @@
 # Runs the property tests, the models and the end-to-end tests with faults a hundred times as long
 # as usual. `make soak` builds them. Prints the seed. QUORATE_SEED repeats a run.
 #
-#   soak.sh nightly     only repeats the tests of each commit with more seeds, applications and
-#                       releases
+#   soak.sh nightly     only runs the tests of tests/nightly.txt, and repeats those of each commit
+#                       with more seeds, applications and releases
 set -euo pipefail
 cd "$(dirname "$0")/.."
 export QUORATE_SEED=${QUORATE_SEED:-$(od -An -N8 -tu8 /dev/urandom | tr -d ' ')}
@@ -32,6 +32,10 @@ finish() {
   printf '  %s\n' "${failed[@]}"
   exit 1
 }
+
+mapfile -t left_by_ci < <(sed -n 's/^[a-z]/--filter\n&/p' tests/nightly.txt)
+target/debug/suite --threads 2 "${left_by_ci[@]}" --skipped target/skipped \
+  target/suite/messages.json || failed+=(tests/nightly.txt)
 
 seed=QUORATE_SEED=$QUORATE_SEED
 soak "$seed" quorate-operator each_fault_of_each_call rolls_any_strategy_back

@@ -1,5 +1,7 @@
 //! The results of an earlier run, which this one continues.
 
+use std::{path::Path, process::Command};
+
 use serde_json::Value;
 
 use crate::tally::list;
@@ -15,11 +17,31 @@ pub fn skips<'a>(report: &'a Value, label: &str) -> Vec<&'a str> {
     ["--exact"].into_iter().chain(skips).collect()
 }
 
+/// Returns the arguments that also leave out the tests whose names contain one of these parts.
+/// Beside [`skips`], libtest takes only whole names.
+pub fn skips_by_part(executable: &Path, parts: &[String]) -> Vec<String> {
+    let listed = Command::new(executable).arg("--list").output();
+    let listed = listed.map_or_default(|listed| listed.stdout);
+    skips_in(&String::from_utf8_lossy(&listed), parts)
+}
+
+fn skips_in(list: &str, parts: &[String]) -> Vec<String> {
+    let names = list.lines().filter_map(|line| line.strip_suffix(": test"));
+    let skipped = names.filter(|name| parts.iter().any(|part| name.contains(part)));
+    skipped.map(|name| format!("--skip={name}")).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_part_of_a_name_stands_for_whole_names() {
+        let list = "node::one: test\nchart::two: test\n\n2 tests, 0 benchmarks\n";
+        assert_eq!(skips_in(list, &["node::".into()]), ["--skip=node::one"]);
+    }
 
     #[test]
     fn a_namesake_in_another_program_still_runs() {

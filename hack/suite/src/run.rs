@@ -59,6 +59,7 @@ pub fn run_all(
             }
             if let Some(report) = report {
                 command.args(earlier::skips(report, &binary.label));
+                command.args(earlier::skips_by_part(&binary.executable, &options.skips));
             }
             let result = run(binary, command);
             print(&summary(&result));

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use quorate_harness::{Cluster, installation::pod, test_env::condition};
+use quorate_harness::{Cluster, installation::pod, test_env::condition, wait::wait_for};
 use serde_json::{Value, json};
 
 use super::{REPLICAS, TestApp, cluster, config, verdicts::until_start_is_known};
@@ -234,8 +234,12 @@ async fn a_new_warning_is_told(cluster: &Cluster) {
     assert!(shown.contains(&format!("passed; {hint}")), "{shown}");
     assert!(!shown.contains(UNTRIED), "{shown}");
     assert!(message.as_str().unwrap().contains(hint), "{message}");
-    let events = workers.kubectl(&["events", "--for", "deployment/web"]);
-    assert!(events.contains(hint), "{events}");
+    // Events follow the status.
+    let told = wait_for("the event", || async {
+        let events = workers.kubectl(&["events", "--for", "deployment/web"]);
+        events.contains(hint).then_some(()).ok_or(events)
+    });
+    told.await.unwrap();
     workers.close();
 }
 
