@@ -142,7 +142,11 @@ def modes(name: str) -> list[str]:
 def until_modes(name: str, *expected: str) -> None:
     """Waits until a workload has just these pods. A single mode stands for all replicas."""
     wanted = sorted(expected * replicas(name) if len(expected) == 1 else expected)
-    until(f"pods of {name} with {wanted}", lambda: modes(name) == wanted, PAUSE)
+    try:
+        until(f"pods of {name} with {wanted}", lambda: modes(name) == wanted, PAUSE)
+    except TimeoutError as error:
+        error.add_note(f"They have {modes(name)}.")
+        raise
 
 
 def source_of(pod: Json) -> str:

@@ -109,9 +109,9 @@ impl Options {
                 _ => options.input = Some(argument.into()),
             }
         }
-        let selects_by_name = !options.filters.is_empty() || !options.skips.is_empty();
-        if options.after.is_some() && selects_by_name {
-            return Err("--after needs whole names: leave out --filter and --skip".into());
+
+        if options.after.is_some() && !options.filters.is_empty() {
+            return Err("--after needs whole names: leave out --filter".into());
         }
         Ok(options)
     }
@@ -212,7 +212,7 @@ mod tests {
                 .contains("unknown argument two")
         );
         assert!(
-            parse("--after a --skip b")
+            parse("--after a --filter b")
                 .unwrap_err()
                 .contains("leave out")
         );
