@@ -35,6 +35,8 @@ pub struct Refusal {
     pub quotes: Quotes,
     /// When it was first logged, and the last times after that.
     times: Vec<Timestamp>,
+    /// When it was logged last, even as a part of the load before.
+    last_at: Timestamp,
 }
 
 impl Refusal {
@@ -47,9 +49,12 @@ impl Refusal {
     /// switch.
     pub fn follows_load(&self, switch: Timestamp, now: Timestamp) -> bool {
         let (before, after) = (self.times).split_at(self.times.partition_point(|at| *at < switch));
+        let is_single = |at| before.len() <= 1 && now.duration_since(at) >= SILENCE;
         match after {
             [.., last] if last.duration_since(switch) > REFUSAL_TIME => true,
-            [only] => before.len() <= 1 && now.duration_since(*only) >= SILENCE,
+            [only] => is_single(*only),
+            // A rollback can be so fast that its load looks like a part of the one before.
+            [] => self.last_at >= switch && is_single(self.last_at),
             _ => false,
         }
     }
@@ -81,6 +86,7 @@ impl Refusals {
             if known.times.last().is_none_or(is_new_load) {
                 known.times.push(entry.at);
             }
+            known.last_at = entry.at;
             if known.times.len() > MAX_TIMES {
                 known.times.remove(1);
             }
@@ -91,6 +97,7 @@ impl Refusals {
                 file,
                 quotes: Quotes::of(entry),
                 times: vec![entry.at],
+                last_at: entry.at,
             });
         }
     }

@@ -76,7 +76,9 @@ impl Link {
         let (parts, body) = request.into_parts();
         let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
         let header = |name| parts.headers.get(name).map_or("", |v| v.to_str().unwrap());
-        let is_modelled = parts.method != "PATCH" || header(CONTENT_TYPE).contains("/merge-patch");
+        let is_known_patch = (["/merge-patch", "/json-patch"].iter())
+            .any(|kind| header(CONTENT_TYPE).contains(kind));
+        let is_modelled = parts.method != "PATCH" || is_known_patch;
         assert!(is_modelled, "not modelled: {}", header(CONTENT_TYPE));
         let request = Request {
             metadata_only: header(ACCEPT).contains("PartialObjectMetadata"),

@@ -117,6 +117,13 @@ fn a_line_of_each_load_is_learned_and_ignored() {
 }
 
 #[test]
+fn a_line_is_learned_after_a_very_fast_rollback() {
+    let loads = |second| lines().once(-0.3, &refusal()).once(second, &refusal());
+    assert_eq!(given_by_old_files(&loads(0.1)).len(), 1);
+    assert!(given_by_old_files(&loads(-0.1)).is_empty());
+}
+
+#[test]
 fn a_late_complaint_is_not_learned() {
     let once = lines().once(-3.0, &refusal());
     assert!(given_by_old_files(&once).is_empty());
