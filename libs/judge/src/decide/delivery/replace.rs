@@ -289,7 +289,7 @@ impl Replacement<'_> {
         let began = self.restart.since.0.as_second();
         let mut successors = (self.peers.staying()).filter(|pod| pod.health.created_at > began);
         let is_change = self.head.restored.is_none();
-        is_change && self.is_cure && self.peers.are_complete() && successors.all(|pod| pod.ready)
+        is_change && self.is_cure && successors.all(|pod| pod.ready)
     }
 
     /// Whether a pod that is deleted now gets its successor at once, and is the only member to go.

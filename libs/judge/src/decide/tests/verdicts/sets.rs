@@ -139,4 +139,8 @@ fn members_that_the_change_cures_do_not_block_it() {
     );
     assert_eq!(deleted(&[locked_out, locked_out, ("new", Down(20))]), None);
     assert_eq!(deleted(&[locked_out, OLD, new(40)]), None);
+    let mut lacking_one = set(Ordered, 0, &[locked_out, new(40)]);
+    assert_eq!(lacking_one.deleted().as_deref(), Some("web-0"));
+    lacking_one.workload.state.succession = Parallel;
+    assert_eq!(lacking_one.deleted(), None);
 }
