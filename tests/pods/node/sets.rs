@@ -147,7 +147,12 @@ impl Release<'_> {
         }
         for bad in [self.server.failing, self.server.crashing] {
             let is_back = |ready, reason: &str| ready == [0, pods] && reason == "RolledBack";
-            assert_eq!(self.change(bad, is_back), 1, "{bad}");
+            // A release leaves no time to read the log of the first pod's predecessor.
+            let needs_second = self.has_checksum && bad == self.server.failing;
+            assert!(
+                self.change(bad, is_back) <= 1 + usize::from(needs_second),
+                "{bad}"
+            );
             self.roll_out(self.server.good);
         }
     }

@@ -224,7 +224,7 @@ fn written_data(workload: &Value) -> Option<Caveat> {
 
 fn scale_up(kind: WorkloadKind, workload: &Value) -> Option<Caveat> {
     let added = match kind {
-        WorkloadKind::StatefulSet => "a member that is added",
+        WorkloadKind::StatefulSet => "a member that is added or replaced",
         WorkloadKind::DaemonSet => "a node that is added",
         WorkloadKind::Deployment | WorkloadKind::Rollout => return None,
     };

@@ -173,7 +173,13 @@ impl Logs {
         }
     }
 
-    /// The same for people.
+    /// Whether a pod with that change keeps logging warnings or errors that do not stop it.
+    #[must_use]
+    pub fn are_noisy(&self) -> bool {
+        (self.open_trial()).is_some_and(|trial| matches!(trial.outcome, Outcome::Noisy(_)))
+    }
+
+    /// The harm for people.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         self.open_trial()?.failure()

@@ -58,6 +58,7 @@ impl SetWait<'_> {
         match self.sides.row {
             Row::Passed | Row::Cure => 0,
             Row::Failing | Row::Outage if proofs::of_code(head, code).is_none() => wait.seconds,
+            Row::Open if pods::needs_second_witness(head, self.inputs) => first,
             _ if self.is_running_out() => {
                 first.max(wait.limit.min(self.canary_age() + Times::WAIT_MARGIN))
             }

@@ -56,6 +56,9 @@ impl Times {
     pub const WAIT_RENEWAL: i64 = 20;
     /// How long a change waits for the pods of a StatefulSet or DaemonSet to become old enough.
     pub const AGEING: u64 = 120;
+    /// How much longer the first new pod of such a workload is tried, if a second one must confirm
+    /// what its log shows.
+    pub const SECOND_WITNESS: u64 = 120;
     /// How long a renewal of a Secret that has passed speaks for the next ones.
     pub const RENEWALS: i64 = 600;
     /// How long the errors of a pod that has just started do not count.

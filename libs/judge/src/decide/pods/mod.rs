@@ -34,7 +34,7 @@ pub use exposure::{Baseline, Exposure};
 pub use groups::{Groups, old_pods};
 pub use old_side::OldSide;
 pub use outdated::History;
-pub use sides::{Row, Sides, working_times};
+pub use sides::{Row, Sides, needs_second_witness, working_times};
 pub use stage::Stage;
 pub use starts::{Starts, has_only_crashed_early, start_up};
 pub use trial::{Finding, Trial};
@@ -175,16 +175,17 @@ fn has_surplus(head: &Head, inputs: &RolloutInputs) -> bool {
 }
 
 /// Whether a pod of a set that starts slowly can only be hanging. Its peers are healthy if some are
-/// ready, and no more are down than the strategy replaces at once.
+/// ready, and the others are starting too, or are no more than the strategy replaces at once.
 fn have_nothing_to_recover(head: &Head, inputs: &RolloutInputs) -> bool {
     let Some(set) = (inputs.workload.as_ref()).filter(|of| of.is_set() && !of.keeps_data) else {
         return false;
     };
     let staying = || inputs.pods.staying_fixed().map(|row| Stage::of(&row.pod));
     let ready = staying().filter(|stage| *stage == Stage::Ready).count();
+    let starting = staying().filter(|stage| *stage == Stage::Starting).count();
     let away = staying().filter(|stage| stage.lacks_node()).count();
     ready > 0
-        && ready + away + set.max_unavailable >= set.state.desired
+        && ready + away + starting.max(set.max_unavailable) >= set.state.desired
         && proofs::of_code(head, &set.template.code).is_some()
 }
 

@@ -190,7 +190,7 @@ fn times_at_work<'a>(
     let working = new
         .into_iter()
         .filter(|exposure| matches!(Stage::of(exposure.pod), Stage::Ready | Stage::Resting));
-    working.filter_map(move |exposure| {
+    let times = working.filter_map(move |exposure| {
         let health = &exposure.pod.health;
         let ready = health.start.ready?;
         let failures = (exposure.incidents()).filter(|incident| {
@@ -202,5 +202,25 @@ fn times_at_work<'a>(
             since = since.max(exposure.since).max(health.changed_at);
         }
         Some(inputs.seen_since(Timestamp::from_second(since).ok()?))
-    })
+    });
+    let mut times: Vec<_> = times.collect();
+    if needs_second_witness(head, inputs)
+        && let Some(first) = times.iter_mut().max()
+    {
+        *first = first.saturating_sub(Times::SECOND_WITNESS);
+    }
+    times.into_iter()
+}
+
+/// Whether the errors in the log of a set's first new pod may be the work of the change, or belong
+/// to its node or its role. A release ends its predecessor before anybody has read that pod's log,
+/// so only a second pod can tell. The first one then passes the trial later.
+#[must_use]
+pub fn needs_second_witness(head: &Head, inputs: &RolloutInputs) -> bool {
+    inputs.logs.are_noisy()
+        && inputs.workload.as_ref().is_some_and(|workload| {
+            workload.is_set()
+                && workload.can_wait()
+                && !workload.template.is_stamped_for(head.revision)
+        })
 }

@@ -1,10 +1,14 @@
 //! The wait of a StatefulSet or DaemonSet, and the members that the operator replaces.
 
 use quorate_crds::WorkloadKind;
+use quorate_logs::{Container, Outcome};
 use quorate_protection::pacing::Wait;
 
 use super::{plans::plan, shop::Doing::Crashed as CrashedAtWork, *};
-use crate::observed::Succession;
+use crate::observed::{
+    Succession,
+    logs::{Topic, TrialLogs},
+};
 
 /// A set of three pods that waits for so many seconds. One that replaces in place is a DaemonSet.
 fn set(succession: Succession, seconds: i64, pods: &[(&'static str, Doing)]) -> Shop {
@@ -78,6 +82,29 @@ fn the_wait_ends_with_the_trial_and_keeps_no_member_away() {
 }
 
 #[test]
+fn errors_without_a_known_past_get_a_second_pod() {
+    let noisy = |pods: &[_]| {
+        let mut shop = set(Ordered, 90, pods).after(200);
+        let since = shop.head.rollout_state.baking_since.unwrap();
+        let topic = Topic::Trial {
+            revision: 2,
+            id: format!("{since} image-a"),
+        };
+        let (pod, name) = ("web-2".into(), "app".into());
+        let outcome = Outcome::Noisy(Container { pod, name });
+        shop.logs.trial = Some(TrialLogs::after(None, topic, outcome, shop.inputs().now));
+        shop
+    };
+    assert_eq!(wait(&noisy(&[OLD, OLD, new(85)])), 90);
+    assert_eq!(wait(&noisy(&[OLD, new(50), new(145)])), 90);
+    assert_eq!(wait(&noisy(&[OLD, new(61), new(156)])), 0);
+    assert_eq!(wait(&noisy(&[OLD, OLD, new(181)])), 0);
+    let mut restarted = noisy(&[OLD, OLD, new(85)]);
+    restarted.workload.template.stamp = Some(restarted.workload.template.stamp_for(2, 1));
+    assert_eq!(restarted.sides().row, pods::Row::Passed);
+}
+
+#[test]
 fn only_a_daemonset_keeps_the_wait_for_a_rejected_canary() {
     let after_rollback = |succession, pods: &[_]| {
         let shop = set(succession, 90, &[OLD, OLD, new(45)]).aborted().step();
@@ -106,6 +133,7 @@ fn a_member_without_data_gets_the_time_of_its_predecessors() {
         hanging(false, OLD).step().deleted().as_deref(),
         Some("web-2")
     );
+    assert!(judged(&hanging(false, ("new", Starting(20)))).is_some());
     assert_eq!(judged(&hanging(true, OLD)), None);
     assert_eq!(judged(&hanging(false, ("old", Down(3)))), None);
     assert_eq!(judged(&hanging(false, OLD).release("image-b")), None);

@@ -34,7 +34,7 @@ use crate::{
     decide::{
         ApplyOutcome,
         delivery::rotation::ServingPods,
-        facts::{PodRow, RolloutInputs, rollout_of},
+        facts::{PodRow, RolloutInputs, Times, rollout_of},
         pods::{Row, Sides, starts, working_times},
         sources::Hold,
     },
@@ -187,11 +187,22 @@ impl Facts<'_> {
         let hold = self.lacking().filter(|_| is_lacking).find_map(of_hold);
         Wait {
             inputs: self.inputs,
-            timer: tried.map(|tried| now + self.sides().needed - tried.cast_signed()),
+            timer: (tried.map(|tried| now + self.sides().needed - tried.cast_signed()))
+                .or_else(|| self.latest_start()),
             restarts: self.restart.map_or(&[], std::slice::from_ref),
             reader: None,
             other: hold.or_else(|| is_in_doubt.then_some(Advice::AskGates)),
         }
+    }
+
+    /// The Unix second by which a StatefulSet or DaemonSet begins a change that waits for older
+    /// pods.
+    fn latest_start(&self) -> Option<i64> {
+        let restart = self
+            .restart
+            .filter(|of| of.state == RestartState::Pending)?;
+        (self.workload.is_set() && self.workload.can_wait() && self.is_baking())
+            .then(|| restart.since.0.as_second() + Times::AGEING.cast_signed())
     }
 
     fn pin(&self) -> Option<Box<PinEffect>> {
