@@ -43,6 +43,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             warm_at: start.as_second() + if reloads { 0 } else { WARM_UP },
             old: vec![&old],
             past: reloads.then_some(&past),
+            trusts_past: false,
             usual_lines: &BTreeSet::new(),
             usual_failures: None,
         };

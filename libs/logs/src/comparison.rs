@@ -25,6 +25,9 @@ pub struct Comparison<'a> {
     pub old: Vec<&'a Log>,
     /// Its own log before the change, or that of its predecessor.
     pub past: Option<&'a Log>,
+    /// Whether that past stands in for the old pods once they are gone. It cannot rule out an
+    /// outage, so another pod must have shown harm while an old pod was well.
+    pub trusts_past: bool,
     /// The digests of lines that name a file, and that every load gives.
     pub usual_lines: &'a BTreeSet<String>,
     /// If the log has stopped this change before, the failures in a minute that were usual then.
@@ -58,6 +61,9 @@ impl Comparison<'_> {
             warm_at: self.warm_at,
             work: None,
         };
+        if self.trusts_past && sides.old.is_empty() {
+            sides.old.extend(sides.past.clone());
+        }
         sides.work = sides.share_of_work();
         if let Some((sign, quotes)) = self.harm(&sides) {
             let usual_failures = (self.usual_failures).unwrap_or_else(|| sides.usual_failures());

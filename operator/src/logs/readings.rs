@@ -15,7 +15,7 @@ use quorate_judge::{
     decide::logs::{Assignment, Role, Watched},
     observed::logs::{OldLogs, OldPod, Topic},
 };
-use quorate_logs::{Comparison, Container, Ignored, Judged, Log, Outcome, Quotes};
+use quorate_logs::{Comparison, Container, Finding, Ignored, Judged, Log, Outcome, Quotes};
 use tokio::{task::spawn_blocking, time::Instant};
 
 use super::{containers, read::Reader};
@@ -48,6 +48,8 @@ pub struct Readings {
     pods: BTreeMap<String, PodLogs>,
     /// The old pods that are no longer read, by their places.
     departed: BTreeMap<String, PodLogs>,
+    /// Whether a pod without a known past has shown harm, which a second pod has to confirm.
+    has_first_witness: bool,
 }
 
 struct PodLogs {
@@ -116,11 +118,14 @@ impl Readings {
     }
 
     /// What the logs say after the reads that began at this time.
-    pub(super) fn conclude(&self, assignment: &Assignment, began: Timestamp) -> Shown {
+    pub(super) fn conclude(&mut self, assignment: &Assignment, began: Timestamp) -> Shown {
         match assignment.topic {
             Topic::Trial { .. } => {
                 let new = self.pods.values().filter(|pod| !pod.is_old());
                 let judged: Vec<_> = new.flat_map(|pod| self.judge(pod, assignment)).collect();
+                let is_witness =
+                    |of: &Judged| of.lacks_past && matches!(of.finding, Finding::Harm(..));
+                self.has_first_witness |= judged.iter().any(is_witness);
                 let (outcome, quotes) = Outcome::of(&judged);
                 Shown::Trial(assignment.topic.clone(), outcome, quotes)
             }
@@ -158,6 +163,7 @@ impl Readings {
                 warm_at: pod.watched.warm_at,
                 old: peers.filter_map(|peer| peer.log_of(name)).collect(),
                 past,
+                trusts_past: self.has_first_witness,
                 usual_lines: &assignment.usual_lines,
                 usual_failures: assignment.usual_failures,
             };

@@ -62,7 +62,8 @@ proptest! {
                     warm_at: 0,
                     old: vec![old],
                     past: None,
-                    usual_lines: &BTreeSet::new(),
+                    trusts_past: false,
+usual_lines: &BTreeSet::new(),
                     usual_failures: None,
                 };
                 comparison.finding()

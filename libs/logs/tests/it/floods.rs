@@ -136,6 +136,16 @@ fn only_a_refusal_stops_a_pod_without_an_old_one() {
 }
 
 #[test]
+fn a_second_witness_needs_no_old_pod() {
+    let second = |lines| crate::trial::Trial {
+        trusts_past: true,
+        ..trial(lines, working()).alone()
+    };
+    assert!(second(flood()).is_flood());
+    assert_eq!(second(lines().every(0.3, ALWAYS, REFUSED)).sign(), None);
+}
+
+#[test]
 fn a_busy_log_is_compared_by_its_rates() {
     let chatter = format!("INFO request # {}", "x".repeat(400));
     let busy = || lines().every(0.004, AFTER, &chatter);

@@ -57,6 +57,7 @@ pub struct Trial {
     pub old: Option<Lines>,
     /// Whether the canary has started with the change, and so has neither a past nor a reload.
     pub has_started: bool,
+    pub trusts_past: bool,
     pub ignored: Vec<String>,
     pub usual_lines: BTreeSet<String>,
     pub usual_failures: Option<u32>,
@@ -107,6 +108,7 @@ impl Trial {
                 warm_at: at(if self.has_started { 20.0 } else { 0.0 }).as_second(),
                 old: vec![&old],
                 past: (!self.has_started).then_some(&past),
+                trusts_past: self.trusts_past,
                 usual_lines: &self.usual_lines,
                 usual_failures: self.usual_failures,
             };
