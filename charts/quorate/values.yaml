@@ -245,7 +245,7 @@ injection:
   # `kubectl quorate inject`.
   mode: auto
   # The oldest Kubernetes version that a node has or will have, in quotes. From "1.35" on, pods
-  # start over a second sooner. By default, it is three versions before that of the API server.
+  # start over a second sooner, but those of a restart no longer wait for its first canary step.
   minNodeVersion: ""
   webhook:
     # Port on which API servers call the operator's pods. Firewalls usually let them reach this one,

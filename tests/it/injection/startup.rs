@@ -22,10 +22,11 @@ fn the_versions_decide_how_pods_start() {
     for (server, values, automatic) in [
         ("1.37.2", &[][..], ""),
         ("1.37.2", &[NEW_NODES], "hook"),
-        ("v1.38.0-gke.1", &[], "hook"),
+        ("v1.38.0-gke.1", &[], ""),
+        ("v1.38.0-gke.1", &[NEW_NODES], "hook"),
         ("1.34.0", &[NEW_NODES], ""),
         ("1.38.0", &["--set=injection.minNodeVersion=v1.34.9"], ""),
-        ("1.38.0", &[OTHER_IMAGE], "hook"),
+        ("1.38.0", &[NEW_NODES, OTHER_IMAGE], "hook"),
         (
             "1.38.0",
             &[PROBE, "--set=injection.minNodeVersion=null"],
