@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use kube::core::{Selector, SelectorExt};
 use quorate_crds::{DistributedConfig, ProtectedWorkload, WorkloadRef, names::RESTART_ON};
 use quorate_injection::{
-    InjectionProblem, LABEL, Parameters, Request, files, inject,
+    InjectionProblem, LABEL, Parameters, Request, files, inject, misspelling,
     parameters::SETTINGS,
     platform,
     request::{PREFIX, list},
@@ -81,12 +81,12 @@ pub fn check(manifests: &Manifests, allow_missing: bool) -> PodFindings {
     found
 }
 
-/// The settings of protection whose values the operator would ignore.
+/// The annotations that do not exist, and the settings of protection whose values the operator
+/// would ignore.
 fn ignored_settings(template: &Template<'_>) -> Vec<Finding> {
     let (owner, mut found) = (template.owner, Vec::new());
-    if !["Deployment", "StatefulSet", "DaemonSet"].contains(&owner.text(&["kind"])) {
-        return found;
-    }
+    let can_be_protected =
+        ["Deployment", "StatefulSet", "DaemonSet"].contains(&owner.text(&["kind"]));
     let workload = owner.node.value();
     let holders = [&workload, &template.pod].into_iter();
     let annotations = holders.filter_map(|holder| holder["metadata"]["annotations"].as_object());
@@ -95,7 +95,8 @@ fn ignored_settings(template: &Template<'_>) -> Vec<Finding> {
         let field = ["metadata", "annotations", name];
         let values = [Some(owner.text(&field)), template.annotation(name).as_str()];
         let alone = Settings::read(|asked| if asked == name { values } else { [None; 2] });
-        found.extend(alone.warnings.into_iter().map(|reason| {
+        let of_value = alone.warnings.into_iter().filter(|_| can_be_protected);
+        found.extend(of_value.chain(misspelling(name)).map(|reason| {
             if owner.text(&field).is_empty() {
                 template.at_annotation(name, reason)
             } else {

@@ -1,6 +1,6 @@
 //! Checks `quorate.io/protect`, and what the manifests have of a protected workload's sources.
 
-use quorate_crds::{WorkloadKind, WorkloadRef, names::PROTECT};
+use quorate_crds::{ProtectedWorkload, WorkloadKind, WorkloadRef, names::PROTECT};
 use quorate_protection::{Level, Settings};
 use quorate_resolve::{
     Sources,
@@ -90,24 +90,44 @@ struct Workload<'a> {
     namespace: &'a str,
 }
 
+/// The label of a namespace, if the manifests have it.
+fn label_of(manifests: &Manifests, namespace: &str) -> Option<Level> {
+    let is_it = |object: &&Foreign| {
+        object.text(&["kind"]) == "Namespace" && object.text(&["metadata", "name"]) == namespace
+    };
+    Level::parse(manifests.others.iter().find(is_it)?.text(AS_LABEL))
+}
+
 impl Workload<'_> {
+    /// What a config of the manifests chooses for the workload.
+    fn own_config(&self, manifests: &Manifests, own: &WorkloadRef) -> Option<ProtectedWorkload> {
+        let beside = manifests
+            .configs()
+            .filter(|config| self.object.is_beside(&config.node));
+        let mut all = beside.filter_map(|config| config.config().ok()?.spec.workload);
+        all.find(|workload| workload.reference() == *own)
+    }
+
     /// A source that the manifests lack is no mistake, since Secrets rarely are in a repository.
     fn check_sources(&self, manifests: &Manifests, sources: &Sources, found: &mut PodFindings) {
         let workload = self.object.node.value();
         let settings = Settings::of(&workload);
-        if settings.level.is_none_or(|level| level == Level::Off) {
-            return;
-        }
         let namespace = workload["metadata"]["namespace"]
             .as_str()
             .unwrap_or(self.namespace);
         let reference = WorkloadRef {
             kind: self.kind,
-            name: String::new(),
+            name: self.object.text(&["metadata", "name"]).to_owned(),
+        };
+        let level = settings.level.or_else(|| label_of(manifests, namespace));
+        let of_annotations = (level.filter(|level| *level != Level::Off))
+            .map(|level| settings.choices(&reference, level));
+        let Some(choices) = self.own_config(manifests, &reference).or(of_annotations) else {
+            return;
         };
         let mut uses = uses_within(&workload["spec"]["template"], &workload);
         uses.retain(|source, _| sources.keys.contains_key(&source.within(namespace)));
-        let content = Content::of(&settings.choices(&reference, Level::Off), &uses, |source| {
+        let content = Content::of(&choices, &uses, |source| {
             let keys = sources.keys.get(&source.within(namespace))?.as_deref()?;
             Some(Found { keys, owner: None })
         });

@@ -100,6 +100,50 @@ fn the_annotation_alone_is_checked_beside_the_files_of_kustomize() {
 }
 
 #[test]
+fn an_annotation_that_does_not_exist_is_named_with_the_nearest_one() {
+    let deployment = include_str!("../../../docs/examples/gitops/deployment.yaml");
+    for (written, meant) in [
+        ("quorate.io/baketime", Some("bake-time")),
+        ("quorate.io/gate-htp", Some("gate-http")),
+        ("qourate.io/bake-time", Some("bake-time")),
+        ("quorate.io/settle-time", None),
+        ("example.com/bake-time", None),
+    ] {
+        let manifest = deployment.replace("quorate.io/bake-time", written);
+        let (_, text) = lint_folder(&[("web.yaml", &manifest)]);
+        let warning = meant.map_or_default(|name| format!("did you mean quorate.io/{name}?"));
+        let is_right = text.contains("warning") == meant.is_some() && text.contains(&warning);
+        assert!(is_right, "{written}: {text}");
+    }
+}
+
+#[test]
+fn a_file_that_does_not_parse_is_named_whatever_protects_its_workload() {
+    let workload = |annotations: &str| {
+        format!(
+            "{{apiVersion: apps/v1, kind: Deployment, metadata: {{name: web, annotations: {{{annotations}}}}}, \
+             spec: {{template: {{spec: {{volumes: [{{name: a, configMap: {{name: web}}}}], \
+             containers: [{{name: a, volumeMounts: [{{name: a, mountPath: /a}}]}}]}}}}}}}}"
+        )
+    };
+    let config = "{apiVersion: quorate.io/v1alpha1, kind: DistributedConfig, metadata: {name: web}, \
+                  spec: {workload: {kind: Deployment, name: web}}}";
+    let label = "{apiVersion: v1, kind: Namespace, metadata: {name: default, labels: {quorate.io/protect: 'true'}}}";
+    let map = r#"{apiVersion: v1, kind: ConfigMap, metadata: {name: web}, data: {
+        a.json: '{"a": 1,}', b.json: '', c.yaml: 'a: [', d.toml: 'a = ', e.json: '{}', f.conf: '{'}}"#;
+    for (annotations, other, warnings) in [
+        ("quorate.io/protect: 'true'", "", 4),
+        ("", config, 4),
+        ("", label, 4),
+        ("quorate.io/protect: 'false'", label, 0),
+    ] {
+        let all = format!("{map}\n---\n{}\n---\n{other}", workload(annotations));
+        let (_, text) = lint_folder(&[("all.yaml", &all)]);
+        assert_eq!(text.matches("is malformed").count(), warnings, "{text}");
+    }
+}
+
+#[test]
 fn a_config_in_an_earlier_wave_gets_a_warning_unless_a_job_needs_it() {
     let wave = |wave: i8| format!("annotations: {{argocd.argoproj.io/sync-wave: '{wave}'}}");
     let reader = |kind: &str, at: i8| {

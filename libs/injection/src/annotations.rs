@@ -215,6 +215,26 @@ pub fn is_known(name: &str) -> bool {
     names().any(|known| family(known).map_or(name == known, |start| name.starts_with(start)))
 }
 
+/// Says so if a workload or its pod template has an annotation that seems to be meant for Quorate,
+/// and does not exist.
+#[must_use]
+pub fn misspelling(key: &str) -> Option<String> {
+    use quorate_crds::names::{FAILED_TEMPLATE, LOWERED, RESTART_ON, ROTATED_AT};
+    const OF_WORKLOADS: [&str; 4] = [RESTART_ON, FAILED_TEMPLATE, LOWERED, ROTATED_AT];
+    /// The most edits by which a key with another prefix is taken for one of Quorate's.
+    const TYPOS: usize = 2;
+    let name = key.strip_prefix(PREFIX);
+    if name.is_some_and(is_known) || OF_WORKLOADS.contains(&key) {
+        return None;
+    }
+    let all = TABLE.iter().flat_map(|row| row.names).chain([&RESTART_ON]);
+    let (edits, nearest) = all
+        .map(|known| (strsim::osa_distance(key, known), known))
+        .min()?;
+    (name.is_some() || edits <= TYPOS)
+        .then(|| format!("{key} has no effect, because it does not exist; did you mean {nearest}?"))
+}
+
 /// Returns the names of the annotations that become variables of the sidecar.
 pub fn variables() -> impl Iterator<Item = &'static str> {
     let rows = TABLE.iter().filter(|row| row.is_passed);

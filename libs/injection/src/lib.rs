@@ -30,7 +30,7 @@ mod warnings;
 pub mod wish;
 pub mod workload;
 
-pub use annotations::protection_settings;
+pub use annotations::{misspelling, protection_settings};
 pub use parameters::Parameters;
 pub use request::{InjectionProblem, LABEL, Request};
 

@@ -113,7 +113,7 @@ impl Survey {
         self.files
             .iter()
             .filter_map(|(path, facts)| match facts.form {
-                Form::Malformed(line) if !facts.is_blank => Some((path, line)),
+                Form::Malformed(line) | Form::Lenient(line) => Some((path, line)),
                 _ => None,
             })
     }
