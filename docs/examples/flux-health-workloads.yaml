@@ -1,5 +1,5 @@
 # A part of a Flux Kustomization: docs/guides/argo-cd-and-flux.md. The expressions replace the
-# built-in checks of workloads, and differ from them only by the condition quorate.io/Accepted.
+# built-in checks of workloads. They also read the condition quorate.io/Accepted, but no pods.
 spec:
   wait: true    # without it, Flux evaluates no health check
   healthCheckExprs:
@@ -20,7 +20,10 @@ spec:
       status.conditions.exists(c, c.status == 'True' && c.?reason.orValue('') == 'NewReplicaSetAvailable'))
   - apiVersion: apps/v1
     kind: StatefulSet
-    inProgress: *unsettled
+    inProgress: >-
+      !has(status.observedGeneration) || has(metadata.deletionTimestamp) ||
+      status.?conditions.orValue([]).exists(c, c.type == 'quorate.io/Accepted' && c.status == 'Unknown')
+    failed: status.?conditions.orValue([]).exists(c, c.type == 'quorate.io/Accepted' && c.status == 'False')
     current: >-
       spec.updateStrategy.type == 'OnDelete' ||
       status.?replicas.orValue(0) == spec.replicas &&

@@ -12,7 +12,8 @@ spec:
     kind: Deployment
   - apiVersion: apps/v1
     current: 'spec.updateStrategy.type == ''OnDelete'' || status.?replicas.orValue(0) == spec.replicas && status.?readyReplicas.orValue(0) >= spec.replicas && (spec.updateStrategy.?rollingUpdate.?partition.hasValue() ? status.?updatedReplicas.orValue(0) >= spec.replicas - spec.updateStrategy.rollingUpdate.partition : status.?currentReplicas.orValue(0) >= spec.replicas && status.?currentRevision.orValue('''') == status.?updateRevision.orValue(''''))'
-    inProgress: '!has(status.observedGeneration) || has(metadata.deletionTimestamp) || status.?conditions.orValue([]).exists(c, c.type == ''quorate.io/Accepted'' && c.status != ''True'') && !status.conditions.exists(c, c.?reason.orValue('''') == ''ProgressDeadlineExceeded'')'
+    failed: status.?conditions.orValue([]).exists(c, c.type == 'quorate.io/Accepted' && c.status == 'False')
+    inProgress: '!has(status.observedGeneration) || has(metadata.deletionTimestamp) || status.?conditions.orValue([]).exists(c, c.type == ''quorate.io/Accepted'' && c.status == ''Unknown'')'
     kind: StatefulSet
   - apiVersion: apps/v1
     current: status.currentNumberScheduled >= status.desiredNumberScheduled && status.?updatedNumberScheduled.orValue(0) >= status.desiredNumberScheduled && status.?numberAvailable.orValue(0) >= status.desiredNumberScheduled && status.numberReady >= status.desiredNumberScheduled

@@ -145,13 +145,20 @@ fn flux_judges_other_workloads_as_it_does_by_itself() {
 }
 
 #[test]
-fn flux_waits_while_a_workload_is_not_accepted_and_never_fails_for_that() {
+fn flux_waits_while_a_workload_is_not_accepted_and_fails_a_statefulset_at_once() {
     for (kind, patch, _, without) in BUILT_IN {
-        let expected = without.replace("Current", "InProgress");
-        for status in ["False", "Unknown"] {
-            let health = flux(&with_accepted(workload(kind, patch), status));
-            assert_eq!(health, expected, "{kind} {patch}");
-        }
+        let health = |status| flux(&with_accepted(workload(kind, patch), status));
+        let waiting = without.replace("Current", "InProgress");
+        let refused = if *kind == "StatefulSet" {
+            "Failed"
+        } else {
+            &waiting
+        };
+        assert_eq!(
+            ["True", "Unknown", "False"].map(health),
+            [*without, &waiting, refused],
+            "{kind} {patch}"
+        );
     }
 }
 

@@ -1,4 +1,4 @@
 # The application of docs/guides/argo-cd-and-flux.md.
-resources: [deployment.yaml]
+resources: [deployment.yaml, verified.yaml]
 configMapGenerator:
 - {name: orders, envs: [orders.env]}
