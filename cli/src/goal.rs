@@ -15,9 +15,9 @@ use crate::{
 pub enum Goal {
     /// The rollout in progress ends.
     Finished,
-    /// The rollout and its restarts end, and the applications work with the result.
+    /// The change runs: see [`ConfigOutcome::overall`].
     Delivered,
-    /// The same, and then for all configs that read its files.
+    /// The same, and all configs that read its files have it too.
     Shared,
     /// A revision that was promoted has reached all pods, whatever has become of other changes.
     Promoted {
@@ -51,14 +51,10 @@ impl Goal {
         if let Some(status) = self.beside_rollback(config) {
             return outcome_of_published(config, status);
         }
-        let own = match rollout_outcome(config) {
-            ConfigOutcome::Ready => ConfigOutcome::after_restarts(config),
-            other => other,
-        };
-        match users(config).filter(|_| self == Self::Shared && own == ConfigOutcome::Ready) {
-            Some(users) if users.rejected > 0 => ConfigOutcome::Failed,
-            Some(users) if users.waiting > 0 => ConfigOutcome::InProgress,
-            _ => own,
+        match self {
+            Self::Delivered => ConfigOutcome::overall(config, false),
+            Self::Shared => ConfigOutcome::overall(config, true),
+            _ => ConfigOutcome::in_own_pods(config),
         }
     }
 
@@ -87,7 +83,7 @@ impl Goal {
         let status = config.status.clone().unwrap_or_default();
         let baking = baking_revision(&status);
         let candidate = status.candidate.map(|candidate| candidate.revision);
-        let finished = rollout_outcome(config).final_exit();
+        let finished = ConfigOutcome::of_rollout(config).final_exit();
         match self {
             Self::Undone { revision } if status.revision == Some(revision) => {
                 finished.filter(|_| config.spec.suspend)
@@ -173,22 +169,6 @@ fn outcome_of_published(
         ConfigOutcome::Failed
     } else {
         ConfigOutcome::Ready
-    }
-}
-
-/// The outcome of the last change or command, without what the applications make of it.
-fn rollout_outcome(config: &DistributedConfig) -> ConfigOutcome {
-    let pods = config
-        .status
-        .as_ref()
-        .and_then(|status| status.pods.as_ref());
-    match ConfigOutcome::of(config) {
-        _ if crate::pending::has_command(config) => ConfigOutcome::InProgress,
-        // These pods may still reject the revision.
-        ConfigOutcome::Ready if pods.is_some_and(|pods| pods.pending > 0) => {
-            ConfigOutcome::InProgress
-        }
-        outcome => outcome,
     }
 }
 

@@ -2,7 +2,8 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use quorate_crds::{
-    DistributedConfig, DistributedConfigStatus, Phase, RestartState, WorkloadState,
+    DistributedConfig, DistributedConfigStatus, Phase, RestartState, UsedFile, UserState,
+    WorkloadState,
 };
 use serde::Serialize;
 
@@ -50,32 +51,58 @@ impl ConfigOutcome {
         }
     }
 
-    /// Like [`Self::of`], but a config also fails while its applications do not work with the
-    /// published content or lack it.
+    /// Whether the last change runs. `status`, `watch` and the lists all say this.
+    ///
+    /// A config without pods of its own runs only in its dependent configs, so it waits for them.
+    /// Any other does so only if it `awaits_users`.
     #[must_use]
-    pub fn with_applications(config: &DistributedConfig) -> Self {
-        let mut conditions = config.status.iter().flat_map(|status| &status.conditions);
+    pub fn overall(config: &DistributedConfig, awaits_users: bool) -> Self {
+        let own = Self::in_own_pods(config);
+        let account = (config.status.as_ref()).and_then(|status| status.account.as_ref());
+        let Some(account) = account.filter(|_| own == Self::Ready) else {
+            return own;
+        };
+        let has_no_pods = account.desired == 0;
+        match &account.users {
+            Some(users) if users.rejected > 0 => Self::Failed,
+            Some(users) if users.waiting > 0 && (awaits_users || has_no_pods) => Self::InProgress,
+            _ if awaits_trial_elsewhere(config) => Self::InProgress,
+            _ => Self::Ready,
+        }
+    }
+
+    /// The outcome of the last change or command, without what the applications make of it.
+    #[must_use]
+    pub fn of_rollout(config: &DistributedConfig) -> Self {
+        let pods = (config.status.as_ref()).and_then(|status| status.pods.as_ref());
         match Self::of(config) {
-            Self::Ready if conditions.any(fails_applications) => Self::Failed,
-            Self::Ready if is_starting_pods(config) => Self::InProgress,
+            _ if crate::pending::has_command(config) => Self::InProgress,
+            // These pods may still reject the revision.
+            Self::Ready if pods.is_some_and(|pods| pods.pending > 0) => Self::InProgress,
             outcome => outcome,
         }
     }
 
-    /// Like [`Self::with_applications`], but in progress while a restart goes on by itself, since
-    /// its failure rolls the content back.
+    /// The same, but a config also fails while its applications do not work with the published
+    /// content or lack it. It is in progress while a restart goes on by itself, since its failure
+    /// rolls the content back.
     #[must_use]
-    pub fn after_restarts(config: &DistributedConfig) -> Self {
-        let Some(status) = &config.status else {
-            return Self::InProgress;
+    pub fn in_own_pods(config: &DistributedConfig) -> Self {
+        let rollout = Self::of_rollout(config);
+        let Some(status) = config.status.as_ref().filter(|_| rollout == Self::Ready) else {
+            return rollout;
         };
         let has = |reason: &str| status.conditions.iter().any(|one| one.reason == reason);
         let mut states = status.restarts.iter().map(|restart| restart.state);
         let is_stuck = has("OutputFailed") || states.any(|state| state == RestartState::Paused);
-        if is_stuck || !has("Restarting") {
-            Self::with_applications(config)
-        } else {
+        if has("Restarting") && !is_stuck {
             Self::InProgress
+        } else if status.conditions.iter().any(fails_applications) {
+            Self::Failed
+        } else if is_starting_pods(config) {
+            Self::InProgress
+        } else {
+            Self::Ready
         }
     }
 
@@ -119,6 +146,19 @@ impl ConfigOutcome {
         }
         exit
     }
+}
+
+/// Whether a config is at rest, while another one has a newer file on trial that it waits for.
+#[must_use]
+pub fn awaits_trial_elsewhere(config: &DistributedConfig) -> bool {
+    let account = (config.status.as_ref()).and_then(|status| status.account.as_ref());
+    let is_behind = |file: &UsedFile| file.state == UserState::Waiting && file.bypassed.is_none();
+    let follows_layers = config.spec.pin.is_none() && !config.spec.suspend;
+    account.is_some_and(|account| {
+        follows_layers
+            && account.state == WorkloadState::Stable
+            && account.uses.iter().any(is_behind)
+    })
 }
 
 /// Whether a workload has yet to get a ready pod, or to replace its old ones. New pods get time to
@@ -226,7 +266,7 @@ mod tests {
             (health.type_, health.reason) = ("PodsHealthy".into(), "RestartNeeded".into());
             conditions.push(health);
         });
-        let outcomes = [config(), outdated].map(|of| ConfigOutcome::with_applications(&of));
+        let outcomes = [config(), outdated].map(|of| ConfigOutcome::overall(&of, false));
         assert_eq!(outcomes, [ConfigOutcome::Ready, ConfigOutcome::Failed]);
     }
 

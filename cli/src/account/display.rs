@@ -11,7 +11,7 @@ use super::{
     evidence::Evidence,
     freshness,
     screen::Screen,
-    sentence,
+    sentence, upstream,
     view::{StatusView, describe_rollout},
 };
 use crate::{
@@ -31,6 +31,10 @@ pub struct AccountDisplay<'a> {
     shown: Option<Screen>,
     /// An outdated state, which is shown at this time unless the operator has answered.
     overdue: Option<(Instant, Screen)>,
+    /// Since when a success has been in doubt, if it has ever been.
+    doubted_at: Option<Timestamp>,
+    /// Whether it is now. The end of a doubt may change nothing in the config.
+    pub is_in_doubt: bool,
     /// The height of the display on the terminal.
     lines: usize,
 }
@@ -43,6 +47,8 @@ impl<'a> AccountDisplay<'a> {
             sources: Awaited::default(),
             shown: None,
             overdue: None,
+            doubted_at: None,
+            is_in_doubt: false,
             lines: 0,
         }
     }
@@ -54,6 +60,21 @@ impl<'a> AccountDisplay<'a> {
         let is_verdict = exit.is_some() || state == WorkloadState::Stable || state.needs_person();
         if is_verdict {
             screen.awaited = freshness::awaited(self.cluster, config, &mut self.sources).await?;
+        }
+        let claims_success =
+            exit == Some(Exit::Ok) && matches!(goal, Goal::Delivered | Goal::Shared);
+        self.is_in_doubt = false;
+        if claims_success && screen.awaited.is_none() {
+            screen.awaited = Box::pin(self.doubt(config)).await;
+            if let Some(since) = self.doubted_at.filter(|_| screen.awaited.is_none())
+                && let Some(refusal) = upstream::refusal(self.cluster, config, since).await
+            {
+                note(&printable(&format!(
+                    "{}: {refusal}",
+                    screen.subject.title()
+                )));
+                return Ok(Some(Exit::Failed));
+            }
         }
         let exit = exit.filter(|_| screen.awaited.is_none());
         let due = self.overdue.take().map(|(due, _)| due);
@@ -74,6 +95,22 @@ impl<'a> AccountDisplay<'a> {
             note(&printable(&remark));
         }
         Ok(exit)
+    }
+
+    async fn doubt(&mut self, config: &DistributedConfig) -> Option<String> {
+        let absence = freshness::absence(self.cluster, &[&self.cluster.namespace]).await;
+        let doubt = freshness::doubt(self.cluster, config, absence).await;
+        self.is_in_doubt = doubt.is_some();
+        if self.is_in_doubt {
+            self.doubted_at.get_or_insert_with(Timestamp::now);
+        }
+        if self.doubted_at.is_none() || self.is_in_doubt {
+            return doubt;
+        }
+        // What was awaited may have changed a source meanwhile.
+        self.sources = Awaited::quiet();
+        let unseen = freshness::awaited(self.cluster, config, &mut self.sources).await;
+        unseen.unwrap_or_default()
     }
 
     /// Makes this the shown state, and writes it to a pipe if it is new.

@@ -8,7 +8,7 @@ use kube::{Api, CustomResourceExt, ResourceExt};
 use quorate_crds::{DistributedConfig, WorkloadState};
 use tokio::time::{Instant, sleep};
 
-use super::Subject;
+use super::{Subject, upstream};
 use crate::{
     cluster::{Cluster, call},
     exit::Result,
@@ -61,7 +61,7 @@ impl Absence {
     /// A stopped operator casts doubt only on a success that nothing else confirms. A failure keeps
     /// its details, and [`settled`] compares a protected workload with its own count of pods.
     pub fn doubt(self, config: &DistributedConfig) -> Option<String> {
-        let is_success = ConfigOutcome::with_applications(config) == ConfigOutcome::Ready;
+        let is_success = ConfigOutcome::overall(config, false) == ConfigOutcome::Ready;
         let is_unconfirmed_success = is_success && config.spec.workload.is_none();
         match self {
             Self::Uninstalled => Some(UNINSTALLED.to_owned()),
@@ -74,24 +74,50 @@ impl Absence {
 
 /// Warns if one of these namespaces has no operator to keep the accounts true, and returns why.
 pub async fn warn_of_stopped_operator(cluster: &Cluster, namespaces: &[&str]) -> Option<Absence> {
+    let absence = absence(cluster, namespaces).await?;
+    match absence {
+        Absence::Uninstalled => note(&format!("warning: {UNINSTALLED}")),
+        Absence::Stopped => note(&format!(
+            "warning: states and counts of pods may be outdated, because {}",
+            Support::Unavailable.text()
+        )),
+    }
+    Some(absence)
+}
+
+/// Why one of these namespaces has no operator, if one has none.
+pub async fn absence(cluster: &Cluster, namespaces: &[&str]) -> Option<Absence> {
     namespaces.first()?;
     let operators = operators(cluster).await.ok()?;
     if operators.is_empty() && has_had_the_chart(cluster).await {
-        note(&format!("warning: {UNINSTALLED}"));
         return Some(Absence::Uninstalled);
     }
     let is_stopped = |namespace: &&str| {
         let own = operators.iter().find(|operator| operator.serves(namespace));
         own.is_some_and(|operator| operator.available == 0)
     };
-    if !namespaces.iter().any(is_stopped) {
+    namespaces
+        .iter()
+        .any(is_stopped)
+        .then_some(Absence::Stopped)
+}
+
+/// Says why a current status must not pass for the last word, although it reports success.
+pub async fn doubt(
+    cluster: &Cluster,
+    config: &DistributedConfig,
+    absence: Option<Absence>,
+) -> Option<String> {
+    if let Some(doubt) = absence.and_then(|absence| absence.doubt(config)) {
+        return Some(doubt);
+    }
+    if ConfigOutcome::overall(config, false) != ConfigOutcome::Ready {
         return None;
     }
-    note(&format!(
-        "warning: states and counts of pods may be outdated, because {}",
-        Support::Unavailable.text()
-    ));
-    Some(Absence::Stopped)
+    match lost_pods(cluster, config).await {
+        None => upstream::awaited(cluster, config).await,
+        lost => lost,
+    }
 }
 
 /// An uninstallation leaves the chart's CRDs behind. Without them, the operator may run in a way

@@ -17,6 +17,7 @@ pub mod tables;
 #[cfg(test)]
 mod tests;
 mod trial;
+mod upstream;
 pub mod view;
 pub mod written;
 

@@ -20,7 +20,7 @@ use crate::{
     difference::{FileDiff, files_text},
     format::{Cell, Style, Tone, age, table},
     goal::Goal,
-    outcome::ConfigOutcome,
+    outcome::{ConfigOutcome, awaits_trial_elsewhere},
     pause::PauseState,
 };
 
@@ -37,7 +37,7 @@ pub struct Screen {
     pub evidence: Evidence,
     /// Why the account is outdated, if it is.
     pub awaited: Option<String>,
-    /// What to say in place of the config's own state, if its users decide the outcome.
+    /// What to say in place of the config's own state, if other configs decide the outcome.
     pub lagging_users: Option<&'static str>,
     /// The same if a promoted change decides it, while another change stays rolled back.
     pub promoted: Option<String>,
@@ -73,7 +73,10 @@ impl Screen {
     pub fn watched(config: &DistributedConfig, goal: Goal) -> Self {
         let mut screen = Self::of(config);
         screen.status.outcome = goal.outcome(config);
-        screen.lagging_users = match (Goal::Delivered.outcome(config), screen.status.outcome) {
+        screen.lagging_users = match (ConfigOutcome::in_own_pods(config), screen.status.outcome) {
+            (ConfigOutcome::Ready, ConfigOutcome::InProgress) if awaits_trial_elsewhere(config) => {
+                Some("a change follows when it has passed its trial in another config")
+            }
             (ConfigOutcome::Ready, ConfigOutcome::Failed) => {
                 Some("a dependent config has rejected the published files")
             }

@@ -102,7 +102,7 @@ impl StatusView {
                 .workload
                 .as_ref()
                 .map(quorate_crds::ProtectedWorkload::reference),
-            outcome: ConfigOutcome::with_applications(config),
+            outcome: ConfigOutcome::overall(config, false),
             observed: config.status.is_some()
                 && status.reported_generation() >= config.metadata.generation,
             ready: ready.map_or("Unknown".into(), |condition| condition.status.clone()),

@@ -113,12 +113,16 @@ async fn until_reached(
     };
     let mut listed = None;
     let mut interrupted = false;
+    let mut last = None;
     loop {
         let event = tokio::select! {
             event = events.next() => event,
             () = tokio::time::sleep(TICK) => {
                 account.refresh()?;
-                continue;
+                match last.take().filter(|_| account.is_in_doubt) {
+                    Some(doubted) => Some(Ok(Event::Apply(doubted))),
+                    None => continue,
+                }
             }
         };
         let config = match event {
@@ -150,14 +154,15 @@ async fn until_reached(
             }
         };
         interrupted = false;
-        let config = config
+        let config = last
+            .insert(config)
             .parse()
             .map_err(|error| CliError::new(format!("DistributedConfig {error}")))?;
         let Some(exit) = Box::pin(account.show(&config, goal)).await? else {
             continue;
         };
         if matches!(goal, Goal::Delivered | Goal::Shared) && exit == Exit::Ok {
-            let unreached = unreached_users(&config).filter(|_| goal == Goal::Shared);
+            let unreached = unreached_users(&config);
             let unreached = unreached
                 .map(|names| format!("dependent configs without `file` were not awaited: {names}"));
             for warning in [held_sources(&config), without_readers(&config), unreached]

@@ -295,7 +295,7 @@ pub struct WatchArgs {
     #[arg(value_parser = global::config_or_map)]
     pub name: String,
 
-    /// Also wait for all configs that read its files, and fail if one rejects the change.
+    /// Wait for all configs that read its files, even if the config has pods of its own.
     #[arg(long)]
     pub users: bool,
 

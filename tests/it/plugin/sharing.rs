@@ -54,8 +54,9 @@ async fn the_owner_of_shared_defaults_follows_and_undoes_a_change() {
     plugin(&shop, "diff web -f good.yaml").says(0, "+x: 3");
 
     infra.apply(&defaults(9));
-    plugin(&infra, "watch defaults").ok();
-    plugin(&infra, "watch defaults --users").says(3, &format!("status web -n {}", shop.namespace));
+    plugin(&infra, "watch defaults").says(3, &format!("status web -n {}", shop.namespace));
+    plugin(&infra, "status defaults --exit-code").says(3, "has rejected");
+    plugin(&infra, "status --exit-code").says(3, "defaults");
     let status = plugin(&infra, "status defaults").ok();
     assert!(
         status.contains("1 has rejected") && !status.contains("private"),
@@ -64,6 +65,36 @@ async fn the_owner_of_shared_defaults_follows_and_undoes_a_change() {
     plugin(&infra, "undo defaults").says(0, &format!("does not reach {}/raw", shop.namespace));
     shop.reason("web", "Published").await;
     plugin(&infra, "watch defaults --users").says(3, "was rolled back");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn production_is_not_done_while_staging_tries_its_change() {
+    let fixture = shared().await;
+    let env = namespace(&fixture.cluster);
+    let staging = |x: i64| {
+        let steps = "rollout: {strategy: Canary, steps: [{pause: {}}, {pods: 1}]}";
+        env.apply(&manifest(
+            &env,
+            "staging",
+            &format!("{{name: all, inline: {{x: {x}}}}}"),
+            steps,
+        ));
+    };
+    let is_tried = |config: &serde_json::Value| config["status"]["phase"] == "Paused";
+    staging(1);
+    env.reason("staging", "Published").await;
+    let layer = "{name: tested, configRef: {name: staging, file: f.yaml, waitForRollout: true}}";
+    env.apply(&manifest(&env, "production", layer, ""));
+    env.reason("production", "Published").await;
+    plugin(&env, "watch production").ok();
+
+    staging(2);
+    env.until("staging", "the trial", is_tried).await;
+    plugin(&env, "watch production --timeout 2s").says(4, "is still trying a change");
+    plugin(&env, "status production --exit-code").says(4, "is still trying a change");
+    plugin(&env, "promote staging --force").ok();
+    plugin(&env, "watch production").ok();
+    assert!(published(&env, "production").ends_with("x: 2"));
 }
 
 fn rotate(env: &TestEnv<'_>, password: &str) {

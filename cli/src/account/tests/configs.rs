@@ -22,7 +22,7 @@ const STATES: [(&str, u8); 18] = [
     ("invalid", 3),
     ("malformed", 3),
     ("paused", 4),
-    ("reaching-the-pods", 0),
+    ("reaching-the-pods", 4),
     ("source-missing", 3),
     ("stable", 0),
     ("suspended", 3),
@@ -92,7 +92,7 @@ fn a_config_is_not_ready_while_none_of_its_pods_is() {
     let account = starting.status.as_mut().unwrap().account.as_mut().unwrap();
     account.pods.iter_mut().for_each(|pods| pods.ready = false);
     assert_eq!(
-        ConfigOutcome::with_applications(&starting),
+        ConfigOutcome::overall(&starting, false),
         ConfigOutcome::InProgress
     );
 }
@@ -101,7 +101,7 @@ fn a_config_is_not_ready_while_none_of_its_pods_is() {
 fn an_account_changes_no_exit_code() {
     let exits = |config: &DistributedConfig| {
         (
-            ConfigOutcome::with_applications(config).exit().code(),
+            ConfigOutcome::overall(config, false).exit().code(),
             Goal::Delivered.reached(config),
         )
     };
@@ -152,7 +152,8 @@ fn watch_says_one_thing_by_word_outcome_and_exit_code() {
     for (rejected, waiting, expected) in [(0, 0, ready), (0, 2, waits), (1, 1, failed)] {
         let config = with_users(rejected, waiting);
         assert_eq!(said(&config, Goal::Shared), expected);
-        assert_eq!(said(&config, Goal::Delivered), ready);
+        let beside_own_pods = if rejected > 0 { failed } else { ready };
+        assert_eq!(said(&config, Goal::Delivered), beside_own_pods);
         let is_green = text(&Screen::watched(&config, Goal::Shared)).contains(": up to date");
         assert_eq!(is_green, expected == ready);
     }

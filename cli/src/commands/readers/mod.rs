@@ -119,7 +119,11 @@ pub async fn watch(cluster: &Cluster, printer: Printer, name: &str, limit: Timeo
         ));
         return Ok(Exit::InProgress);
     }
-    Ok(report.exit())
+    let absence = warn_of_stopped_operator(cluster, &[&cluster.namespace]).await;
+    Ok(match report.exit() {
+        Exit::Ok if absence.is_some() => Exit::InProgress,
+        exit => exit,
+    })
 }
 
 /// Keeps `readers` current, and prints each new state, until none is in progress.

@@ -8,6 +8,7 @@ use crate::{
     account::{Subject, evidence::Evidence, freshness, pod_log, screen::Screen, view::KSTATUS},
     cluster::Cluster,
     exit::Result,
+    goal::Goal,
     outcome::ConfigOutcome,
     printer::{Printer, note, write_stdout},
     rejected::RejectedChange,
@@ -23,11 +24,11 @@ pub async fn show(cluster: &Cluster, printer: Printer, config: DistributedConfig
         (config, None)
     };
     let absence = freshness::warn_of_stopped_operator(cluster, &[&cluster.namespace]).await;
-    let doubt = absence.and_then(|absence| absence.doubt(&config));
+    let doubt = freshness::doubt(cluster, &config, absence).await;
     let awaited = doubt.or(awaited);
     let outcome = match awaited {
         Some(_) => ConfigOutcome::InProgress,
-        None => ConfigOutcome::with_applications(&config),
+        None => ConfigOutcome::overall(&config, false),
     };
     if !printer.output.is_text() {
         let mut detail = read_detail(cluster, &config, false).await;
@@ -40,7 +41,7 @@ pub async fn show(cluster: &Cluster, printer: Printer, config: DistributedConfig
         })?;
         return Ok(outcome.exit());
     }
-    let mut screen = Screen::of(&config);
+    let mut screen = Screen::watched(&config, Goal::Delivered);
     (screen.evidence, screen.awaited) = (Evidence::read(cluster, &config).await, awaited);
     for text in &screen.evidence.content.notes {
         note(text);
