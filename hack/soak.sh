@@ -71,7 +71,8 @@ soak UPGRADE_FROM=oldest quorate-tests helm_upgrade::
 soak "$seed" quorate-tour released::guides
 soak "$seed" quorate-tour node_service::
 soak "$seed" quorate-tests watchers::compared:: node::releases:: node::starts:: node::nodes:: \
-  node::outages:: node::defaults:: a_loop_of_exits node::log_gate:: node::failed_pods:: node::sets::
+  node::outages:: node::defaults:: a_loop_of_exits node::log_gate:: node::failed_pods:: node::sets:: \
+  node::green::helm_reports
 soak REQUESTS=5000 quorate-sim-api-server cluster::
 target/debug/with-cluster --node python3 -B -m unittest discover -v tests/spring -p test_spring.py ||
   failed+=(tests/spring)

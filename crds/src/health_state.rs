@@ -109,6 +109,9 @@ pub struct HealthState {
     /// The Jobs that have started while a change was pending.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub jobs: JobStarts,
+    /// What has become of the Jobs that have run with the published change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub job_results: Option<Box<crate::JobResults>>,
     /// The digests of the images of Jobs that have started at other times, newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub job_images: Vec<String>,

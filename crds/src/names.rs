@@ -162,9 +162,11 @@ pub const PLUGIN_MANAGER: &str = "quorate-plugin";
 pub const LOWERED: &str = "quorate.io/lowered";
 /// Label and scheduling gate of the pods that a halted release keeps from running.
 pub const HALTED: &str = "quorate.io/halted";
-/// The condition of a protected workload whose pods do not run what was applied. It exists only
-/// while it is False.
+/// The condition of a protected workload whose pods do not run what was applied.
 pub const ACCEPTED_CONDITION: &str = "quorate.io/Accepted";
+/// The reason of the conditions `Reconciling` and `Stalled`, by which a protected workload answers
+/// Helm.
+pub const SIGNAL_REASON: &str = "QuorateTrial";
 /// Value of [`LABEL_KIND`] on the copy of a ConfigMap or Secret.
 pub const KIND_COPY: &str = "copy";
 /// Type of the Secret with the content of one version of a pod template, immutable.

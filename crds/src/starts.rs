@@ -222,3 +222,21 @@ pub enum JobRun {
     #[serde(other)]
     Repeated,
 }
+
+/// What has become of the Jobs that have run with a published change.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct JobResults {
+    /// The revision of the change.
+    pub revision: i64,
+    /// Whether one of them has succeeded. No later Job counts then.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_success: bool,
+    /// The names of the first ones that have failed for good, by their uids. A CronJob keeps only
+    /// its last failed Job.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed: BTreeMap<String, String>,
+    /// When a person has dismissed the failures until then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retried_at: Option<Timestamp>,
+}

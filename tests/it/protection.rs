@@ -10,6 +10,7 @@ mod evidence;
 mod first_copies;
 mod gitops;
 mod governance;
+mod helm;
 mod outputs;
 mod releases;
 mod rights;
@@ -699,7 +700,7 @@ async fn an_annotation_without_effect_gets_a_warning() {
             "{printed}"
         );
     }
-    assert!(warnings(&of_another_name).contains("must be exactly"));
+    assert!(warnings(&of_another_name).contains("did you mean quorate.io/protect?"));
     assert!(warnings(&wrong_time).contains("quorate.io/bake-time has no effect"));
     assert_eq!(warnings(&deployment), "");
     let off = ["--set=protection.enabled=false"];

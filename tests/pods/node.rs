@@ -3,6 +3,7 @@
 
 mod defaults;
 mod failed_pods;
+mod green;
 mod limits;
 mod log_gate;
 mod logs;

@@ -34,6 +34,11 @@
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch]
+# Sees whether Jobs fail with a change. Sees the migrations of a release, so that no pod of a
+# protected workload restarts into half of it.
+- apiGroups: [batch]
+  resources: [jobs]
+  verbs: [list]
 {{- if .Values.coordination.enabled }}
 # Locks are Leases. Releases the claims of processes that have ended, and deletes idle locks.
 - apiGroups: [coordination.k8s.io]
@@ -148,10 +153,6 @@
   resources: [{{ lower . }}s/status]
   verbs: [get, patch]
 {{- end }}
-# Sees the migrations of a release, so that no pod restarts into half of it.
-- apiGroups: [batch]
-  resources: [jobs]
-  verbs: [list]
 # Names the CronJobs that still read a source whose change was rejected.
 - apiGroups: [batch]
   resources: [cronjobs]

@@ -28,13 +28,14 @@ spec:
   - expression: >-
       !variables.isSmall || dyn(oldObject).?spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue() ||
       dyn(namespaceObject).metadata.?labels[?'quorate.io/protect'].orValue('') in ['true', 'releases'] ||
-      dyn(oldObject).?status.?conditions.orValue([]).exists(condition, condition.type == 'quorate.io/Accepted')
+      dyn(oldObject).?status.?conditions.orValue([]).exists(condition,
+      condition.type == 'quorate.io/Accepted' || condition.?reason.orValue('') == 'QuorateTrial')
     message: Quorate's operator may only write the status of a protected workload
     reason: Forbidden
   - expression: >-
       !variables.isSmall || variables.pairs.all(pair, pair[0].?status.?conditions.orValue([]).all(condition,
-      condition.type in ['quorate.io/Accepted', 'Progressing'] || condition in pair[1].?status.?conditions.orValue([])))
-    message: Quorate's operator may only change the conditions quorate.io/Accepted and Progressing of a workload
+      condition.type in ['quorate.io/Accepted', 'Progressing', 'Reconciling', 'Stalled'] || condition in pair[1].?status.?conditions.orValue([])))
+    message: Quorate's operator may only change the conditions quorate.io/Accepted, Progressing, Reconciling and Stalled of a workload
     reason: Forbidden
   # Advancing currentRevision ends a loop in which a StatefulSet makes and deletes the same outdated pod.
   {{- range $path, $free := dict

@@ -68,13 +68,14 @@ spec:
       object == null ? dyn(oldObject).metadata.?labels[?'quorate.io/halted'].hasValue() :
       dyn(oldObject).?spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue() ||
       dyn(oldObject).metadata.?annotations[?'quorate.io/lowered'].hasValue() ||
-      variables.isSmall && dyn(oldObject).?status.?conditions.orValue([]).exists(condition, condition.type == 'quorate.io/Accepted')
+      variables.isSmall && dyn(oldObject).?status.?conditions.orValue([]).exists(condition,
+      condition.type == 'quorate.io/Accepted' || condition.?reason.orValue('') == 'QuorateTrial')
     message: Quorate's withdrawal may only change protected workloads, and delete the pods of a halt
     reason: Forbidden
   - expression: >-
       variables.pairs.all(pair, pair[0].?status.?conditions.orValue([]).all(condition,
-      condition.type in ['quorate.io/Accepted', 'Progressing'] || condition in pair[1].?status.?conditions.orValue([])))
-    message: Quorate's withdrawal may only change the conditions quorate.io/Accepted and Progressing
+      condition.type in ['quorate.io/Accepted', 'Progressing', 'Reconciling', 'Stalled'] || condition in pair[1].?status.?conditions.orValue([])))
+    message: Quorate's withdrawal may only change the conditions quorate.io/Accepted, Progressing, Reconciling and Stalled
     reason: Forbidden
   - expression: >-
       request.kind.kind != 'Deployment' || {{ include "quorate.protection.onlyPaces" false }}

@@ -43,6 +43,7 @@ webhooks:
       ['quorate.io/config', 'quorate.io/api'].exists(name, {{ $pod }}.?metadata.?annotations[?name].hasValue()) ||
       {{ $pod }}.?metadata.?labels[?'quorate.io/inject'].orValue('') == 'true' ||
       {{- end }}
+      oldObject != null && dyn(oldObject).?spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue() ||
       [dyn(object), {{ $pod }}].exists(holder, holder.?metadata.?labels[?'quorate.io/protect'].hasValue() ||
       ['protect', 'protected', 'protection', 'live', 'copied', 'settle-time', 'bake-time', 'gate-http', 'gate-metrics', 'ignore-logs', 'labels'].exists(name,
       holder.?metadata.?annotations[?('quorate.io/' + name)].hasValue()))
@@ -57,14 +58,7 @@ webhooks:
     service: {namespace: {{ .Release.Namespace }}, name: {{ $name }}, port: {{ .Values.injection.webhook.port }}, path: /await-status}
   rules:
   - {apiGroups: [quorate.io], apiVersions: ["*"], resources: [distributedconfigs], operations: [UPDATE], scope: Namespaced}
-  {{- if .Values.protection.enabled }}
-  - {apiGroups: [apps], apiVersions: [v1], resources: [deployments], operations: [UPDATE], scope: Namespaced}
-  {{- end }}
   matchConditions:
-  - name: is-a-config-or-keeps-a-failed-template
-    expression: >-
-      request.kind.kind != 'Deployment' || oldObject.metadata.?annotations[?'quorate.io/failed-template'].hasValue() &&
-      dyn(object.spec).template == dyn(oldObject.spec).template
   {{- with .Values.operator.namespaces }}
   - name: is-served
     expression: {{ printf "request.namespace in %s" (toJson .) | quote }}
@@ -74,6 +68,30 @@ webhooks:
       request.userInfo.username != '{{ include "quorate.operatorUser" . }}' &&
       !(dyn(request).?options.?fieldManager.orValue('') in ['quorate-plugin', 'kubectl-quorate']) &&
       (object.metadata.?annotations[?'meta.helm.sh/release-name'].hasValue() || object.metadata.?labels[?'kustomize.toolkit.fluxcd.io/name'].hasValue())
+{{- with include "quorate.protection.kinds" . }}
+# Helm 4 reads a protected workload's status right after it has applied the workload. This gives it a
+# condition that keeps Helm waiting. Any other write than an apply could fail for that new version.
+- name: helm-signal.quorate.io
+  admissionReviewVersions: [v1]
+  sideEffects: NoneOnDryRun
+  failurePolicy: Ignore
+  timeoutSeconds: 5
+  clientConfig:
+    service: {namespace: {{ $.Release.Namespace }}, name: {{ $name }}, port: {{ $.Values.injection.webhook.port }}, path: /signal-helm}
+  rules:
+  - {apiGroups: [apps], apiVersions: [v1], resources: [{{ lower . | replace "," "s, " }}s], operations: [UPDATE], scope: Namespaced}
+  matchConditions:
+  {{- with $.Values.operator.namespaces }}
+  - name: is-served
+    expression: {{ printf "request.namespace in %s" (toJson .) | quote }}
+  {{- end }}
+  - name: has-a-stamp
+    expression: oldObject.spec.?template.?metadata.?annotations[?'quorate.io/stamp'].hasValue()
+  - name: is-applied-by-helm
+    expression: >-
+      [dyn(request).?options.?fieldManager.orValue('')].all(manager, manager.contains('helm') &&
+      object.metadata.?managedFields.orValue([]).filter(entry, entry.manager == manager).map(entry, entry.operation) == ['Apply'])
+{{- end }}
 # Flux reads the health of a Kustomization's objects right after it has applied them. This holds the
 # write that announces those checks, until the statuses are about the ConfigMaps and Secrets.
 - name: flux-health.quorate.io
@@ -86,8 +104,9 @@ webhooks:
   rules:
   - {apiGroups: [kustomize.toolkit.fluxcd.io], apiVersions: ["*"], resources: [kustomizations/status], operations: [UPDATE], scope: Namespaced}
   matchConditions:
+  # After a cancelled check, Healthy is still Unknown when the next one begins.
   - name: begins-its-health-checks
     expression: >-
-      [dyn(oldObject), dyn(object)].map(version,
-      version.?status.?conditions.orValue([]).exists(c, c.type == 'Healthy' && c.status == 'Unknown')) == [false, true]
+      dyn(object).?status.?conditions.orValue([]).exists(c, c.type == 'Healthy' && c.status == 'Unknown') &&
+      dyn(object).status.conditions != dyn(oldObject).?status.?conditions.orValue([])
 {{- end }}

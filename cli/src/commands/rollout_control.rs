@@ -301,6 +301,8 @@ pub(super) fn stopped(config: &DistributedConfig) -> Option<(i64, String)> {
         || Subject::of(config).is_some_and(|subject| subject.offers(WorkloadAction::Retry));
     let effect = if has_reason("FellBack") {
         format!("the pods on older content get revision {revision} again")
+    } else if has_reason("JobsFailing") {
+        format!("the Jobs that have failed with revision {revision} no longer count")
     } else if is_protected && has_reason("PodsFailing") && status.baking_since.is_some() {
         "the release is judged again".to_owned()
     } else if is_protected && is_waiting && !status.waiting_sources.is_empty() {

@@ -93,6 +93,8 @@ pub enum Reason {
     RolloutStarved,
     /// Pods that were healthy fail with the published revision.
     PodsFailing,
+    /// Jobs have failed with the published revision, and none has succeeded.
+    JobsFailing,
     /// Containers crash.
     PodsCrashing,
     /// Pods are not ready.
@@ -163,6 +165,7 @@ impl Reason {
             Self::RenewalNeeded => "RenewalNeeded",
             Self::RolloutStarved => "RolloutStarved",
             Self::PodsFailing => "PodsFailing",
+            Self::JobsFailing => "JobsFailing",
             Self::PodsCrashing => "PodsCrashing",
             Self::PodsUnready => "PodsUnready",
             Self::PodsRefused => "PodsRefused",

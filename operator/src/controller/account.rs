@@ -5,10 +5,10 @@ use std::{sync::Arc, time::Duration};
 use quorate_crds::{ChangedSource, DistributedConfig};
 use quorate_judge::{
     Key,
-    decide::{Desired, facts::RolloutInputs, inputs_hash},
+    decide::{Desired, facts::RolloutInputs, inputs_hash, sources::Hold},
     observed::{HeadSnapshot, ObservedWorkload, SourceSnapshot, Tool, protections::HelmRevision},
     status::{
-        ConditionSet,
+        ConditionSet, Findings,
         account::{
             self, Told,
             config::Written,
@@ -183,7 +183,7 @@ async fn of_workload(
     let configs: Vec<_> = workload.state.configs.iter().map(neighbour).collect();
     let facts = Facts {
         configs: &configs,
-        helm_history: &Box::pin(helm_history(operator, &key, workload)).await,
+        helm_history: &Box::pin(helm_history(operator, &key, workload, &run.findings)).await,
         config,
         conditions,
         outcome: &run.outcome,
@@ -208,15 +208,23 @@ async fn of_workload(
     told
 }
 
-/// The revisions that Helm could go back to. They are read once for each write of the template.
+/// The revisions of the workload's Helm release. They are read once for each write of the template,
+/// and for each change of Helm's that was rolled back, once Helm has ended.
 async fn helm_history(
     operator: &Operator,
     key: &Key,
     workload: &ObservedWorkload,
+    findings: &Findings,
 ) -> Arc<[HelmRevision]> {
     let protections = &operator.store.protections;
-    let write = (workload.template_write.as_ref())
-        .filter(|write| write.tool == Tool::Helm && workload.versions.len() > 1);
+    let rejected = (findings.lacking.iter())
+        .filter(|lacking| {
+            lacking.hold == Some(Hold::Rejected) && findings.awaiting_release.is_none()
+        })
+        .filter_map(|lacking| findings.writes.get(&lacking.source));
+    let write = (workload.template_write.iter().chain(rejected))
+        .filter(|write| write.tool == Tool::Helm && workload.versions.len() > 1)
+        .max_by_key(|write| write.at);
     match (write, protections.get(key).helm_history) {
         (None, _) => Arc::default(),
         (Some(write), Some((read_for, known))) if read_for == write.at => known,

@@ -106,6 +106,12 @@ fn wanted_interval(
     }
     let head = snapshot.head()?;
     let state = &head.rollout_state;
+    let running = store.whole_jobs(&Key::of(config)).into_iter();
+    let running = running.filter(|job| job.has_succeeded.is_none());
+    let of_jobs = running.map(|job| age(store, job.started_at) / 8).min();
+    if let Some(seconds) = of_jobs.filter(|seconds| *seconds < UNDER_WATCH) {
+        return Some(Duration::from_secs(seconds.max(AFTER_NEWS.0)) + for_pods(pods));
+    }
     let of_release = releases::last_news(head).map(|at| age(store, at.as_second()) / 30);
     if let Some(seconds) = of_release.filter(|seconds| *seconds < UNDER_WATCH) {
         return Some(Duration::from_secs(seconds.max(AFTER_NEWS.0)) + for_pods(pods));

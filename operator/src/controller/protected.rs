@@ -143,7 +143,7 @@ impl Protected<'_> {
         let inputs = pods::rollout_inputs(store, self.config, self.snapshot);
 
         let (desired, mut findings) = if let Some(head) = self.snapshot.head() {
-            let holder = Holder {
+            let mut holder = Holder {
                 operator: self.operator,
                 config: self.config,
                 snapshot: self.snapshot,
@@ -151,7 +151,10 @@ impl Protected<'_> {
                 workload,
                 sources: self.sources,
                 inputs: &inputs,
+                is_awaited: false,
             };
+            let awaiting_release = Box::pin(protection::awaiting_release(&holder)).await;
+            holder.is_awaited = awaiting_release.is_some();
             Box::pin(holder.note_waiting_tool()).await;
             let returned = Box::pin(holder.returned_to(present))
                 .await
@@ -161,6 +164,7 @@ impl Protected<'_> {
                 Box::pin(self.beside_head(&holder, present, returned.is_some())).await?;
             let lacking = store.protections.get(&key).lacking;
             *peer = holder.peer(present, &lacking, &holds);
+            findings.awaiting_release = awaiting_release;
             findings.differing_secrets = holder.compare_secrets(peer);
             // Every other hold names its own cause.
             let is_news = |stance: &Stance| {

@@ -236,13 +236,16 @@ async fn finish(
     .conditions();
     let mut next_verdict = None;
     let told = Box::pin(account::tell(operator, config, run, &conditions, &inputs)).await;
-    if let Some(head) = run
-        .snapshot
-        .head()
-        .filter(|_| config.spec.workload.is_some())
-    {
-        let verdict = status::workload_verdict((config, &told), &run.findings, head, &inputs);
-        let show = protection::show_verdict(operator, config, verdict);
+    if let Some(workload) = inputs.workload.as_ref() {
+        let verdict = match run.snapshot.head() {
+            Some(head) => status::workload_verdict((config, &told), &run.findings, head, &inputs),
+            None => workload.shown.clone(),
+        };
+        let wanted = protection::Wanted {
+            verdict,
+            answer: told.answer,
+        };
+        let show = protection::show_verdict(operator, config, &run.snapshot.view, wanted);
         next_verdict = yielding(operator, &key, Box::pin(show)).await;
     }
     drop(inputs);

@@ -12,7 +12,7 @@ use quorate_judge::{
     observed::{HeadSnapshot, health::Lifetime, jobs::JobPod},
 };
 
-use super::{health, pods};
+use super::{health, pods, whole_jobs};
 use crate::{api::call, store::Store};
 
 /// The most pods of Jobs that are kept for a config. The newest are kept.
@@ -90,7 +90,8 @@ pub(super) async fn list(
         call(|| format!("list the pods of the Jobs of {key}"), listed).await?;
     }
     keep_newest(&mut found);
-    store.job_pods_listed(&key, found.into_iter().map(|(_, pod)| pod).collect());
+    let jobs = Box::pin(whole_jobs::list(client, store, &key)).await;
+    store.jobs_listed(&key, jobs, found.into_iter().map(|(_, pod)| pod).collect());
     Ok(())
 }
 

@@ -22,11 +22,13 @@ mod scope;
 pub mod selected;
 mod shut_out;
 mod sources;
+pub mod staleness;
 pub mod starting_pods;
 mod versions;
 mod view;
 mod volumes;
 pub mod watches;
+mod whole_jobs;
 mod workload_pods;
 
 use quorate_client::ApiError;

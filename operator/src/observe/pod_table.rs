@@ -38,6 +38,7 @@ pub(super) fn of(
     let listed = store.pods(&Key::of(config)).into_iter();
     let mut table = PodTable {
         rows: listed.filter_map(row).collect(),
+        whole_jobs: store.whole_jobs(&Key::of(config)),
     };
     for job in jobs::known(store, config) {
         let row = table.row_of(&job.uid, &job.name);

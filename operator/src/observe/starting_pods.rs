@@ -22,6 +22,7 @@ use quorate_judge::{
 use super::{
     health::waiting::{self, PATIENCE},
     pods::{self, PodObject},
+    whole_jobs,
 };
 use crate::{
     Operator,
@@ -144,6 +145,9 @@ fn record(store: &Store, (namespace, uid): &(String, String), pod: Option<&Start
                 store.expire_pods(&key);
                 store.queue.add(key);
             } else if pod.job_for(&config).is_some() {
+                if whole_jobs::are_awaited(store, &key) {
+                    store.expire_pods(&key);
+                }
                 store.queue.add(key);
             }
         }

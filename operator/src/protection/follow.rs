@@ -206,6 +206,7 @@ fn has_only_other_counts(known: &ObservedWorkload, new: &Template) -> bool {
             .marks
             .activity
             .is_some_and(|(generation, _)| generation == known.generation)
+        && new.marks.signal == known.state.marks.signal
         && known.managed_entry.is_none()
         && known
             .current()

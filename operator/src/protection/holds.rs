@@ -57,6 +57,8 @@ pub struct Holder<'a> {
     pub sources: &'a SourceSnapshot,
     /// Its pods.
     pub inputs: &'a RolloutInputs,
+    /// Whether Helm has applied the workload, and waits for it.
+    pub is_awaited: bool,
 }
 
 /// The changes that do not reach the pods now.
@@ -251,7 +253,7 @@ impl Holder<'_> {
         self.content(&rollback.hash, read).await
     }
 
-    fn reader<'r>(&'r self, namespace: &'r str) -> Reader<'r> {
+    pub(super) fn reader<'r>(&'r self, namespace: &'r str) -> Reader<'r> {
         let deployer = &self.workload.deployer;
         let release = self.config.annotations().get("meta.helm.sh/release-name");
         Reader {
@@ -262,7 +264,7 @@ impl Holder<'_> {
         }
     }
 
-    fn moment(&self, seen_at: jiff::Timestamp) -> Moment {
+    pub(super) fn moment(&self, seen_at: jiff::Timestamp) -> Moment {
         let mut pods = self.inputs.pods.staying_fixed();
         Moment {
             seen_at,
@@ -289,15 +291,19 @@ impl Holder<'_> {
         let writers = changed
             .iter()
             .filter_map(|(source, _)| Some(write(source)?.writer));
-        let releases = self
+        let mut releases = self
             .reader(&key.namespace)
             .read(&writers.collect::<Vec<_>>())
             .await;
+        releases.has_reached_workload = self.is_awaited;
         let protections = &self.operator.store.protections;
         protections.amend(&key, |known| {
             known.running_hook.clone_from(&releases.running_hook);
         });
-        let own = pace.peer();
+        let own = Peer {
+            is_awaited: self.is_awaited,
+            ..pace.peer()
+        };
 
         let is_restless = pace.is_restless(&self.snapshot.log);
         let hold = |(source, lack): &(&Source, &Lack)| {
@@ -387,7 +393,9 @@ impl Holder<'_> {
         let own = pace.peer();
         Peer {
             can_try: own.can_try && holds.values().all(|hold| *hold != Hold::NoWayBack),
-            awaits_tool: holds.values().any(|hold| *hold == Hold::PendingRelease),
+            awaits_tool: !self.is_awaited
+                && holds.values().any(|hold| *hold == Hold::PendingRelease),
+            is_awaited: self.is_awaited,
             follows_another: (holds.iter())
                 .any(|(source, hold)| !source.is_secret && matches!(hold, Hold::Pioneer(_))),
             awaited: awaited.collect(),

@@ -19,14 +19,19 @@ pub(crate) mod record;
 mod restart;
 pub(crate) mod restored;
 mod room;
+mod signal;
 mod verdict;
 mod withdrawal;
-mod workload;
+pub(crate) mod workload;
 
 use std::time::Duration;
 
-use quorate_crds::DistributedConfig;
-use quorate_judge::{Key, Reason, observed::ShownVerdict};
+use quorate_client::ApiError;
+use quorate_crds::{Cause, DistributedConfig};
+use quorate_judge::{
+    Key, Reason,
+    observed::{Answer, ObservedWorkload, Signal},
+};
 use serde_json::{Value, json};
 
 pub use self::{
@@ -37,16 +42,20 @@ pub use self::{
     readers::other_readers,
     restart::Restarter,
     room::make_room,
-    verdict::admit_status,
+    signal::{awaiting_release, begin_release},
+    verdict::{Wanted, admit_status, shown},
     withdrawal::withdraw_from_all,
 };
-use crate::{Operator, api::retry_delay, store::Store};
+use crate::{Operator, api::retry_delay, observe::staleness, store::Store};
 
 /// The delay after a verdict could not be written.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The delay after a write of a workload has met that of its controller.
 const CONFLICT_DELAY: Duration = Duration::from_millis(100);
+
+/// How often the end of a Helm release is looked for, while the workload answers it.
+const SIGNAL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Why a config with `spec.workload` protects nothing.
 #[must_use]
@@ -81,29 +90,63 @@ pub(crate) fn is_reported_as_failing(config: &DistributedConfig) -> bool {
     conditions.any(|condition| condition.reason == Reason::PodsFailing.as_str())
 }
 
-/// Brings the verdict in the workload's status up to date. Returns when to try again.
+/// Brings the workload's status up to date, after a run that has had this `view` of its sources.
+/// Returns when to look again.
 pub async fn show_verdict(
     operator: &Operator,
     config: &DistributedConfig,
-    wanted: Option<ShownVerdict>,
+    view: &Cause,
+    wanted: Wanted,
 ) -> Option<Duration> {
     let (protections, key) = (&operator.store.protections, Key::of(config));
-    let workload = protections
-        .get(&key)
-        .workload
-        .filter(|workload| workload.shown != wanted)?;
-    let api = workload::Workload {
-        client: &operator.client,
-        namespace: &key.namespace,
-        reference: &workload.reference,
+    let known = protections.get(&key);
+    let workload = known.workload?;
+    let shown = write_verdict(operator, &key, (&workload, view), &wanted).await;
+    let error = match shown {
+        Ok(false) => return Some(CONFLICT_DELAY),
+        Ok(true) => {
+            let signal = wanted.answer.map(|answer| {
+                let same = known.signal.filter(|signal| signal.answer == answer);
+                let since = same.map_or(operator.store.clock.now(), |signal| signal.since);
+                Signal { answer, since }
+            });
+            protections.amend(&key, |known| known.signal = signal);
+            return signal.map(|_| SIGNAL_INTERVAL);
+        }
+        Err(error) => error,
     };
-    protections.amend(&key, |known| known.is_fresh = false);
-    let shown = verdict::show(&api, Some(&workload.template.digest()), wanted.as_ref()).await;
-    let error = shown.err()?;
     if error.code() == Some(409) {
         return Some(CONFLICT_DELAY);
     }
     operator.metrics.error(&error);
     tracing::warn!(config = %key, %error, "a workload does not show its verdict yet");
     Some(retry_delay(&error, RETRY_INTERVAL))
+}
+
+/// Returns false if a source has changed since the run, so that Helm must go on waiting. The watch
+/// of a source may lag behind the signal by which admission announces its change.
+async fn write_verdict(
+    operator: &Operator,
+    key: &Key,
+    (workload, view): (&ObservedWorkload, &Cause),
+    wanted: &Wanted,
+) -> Result<bool, ApiError> {
+    let marks = workload.state.marks;
+    if wanted.is_shown(workload.shown.as_ref(), marks) {
+        return Ok(true);
+    }
+    let shown = marks.signal.map(|signal| signal.answer);
+    let ends_wait = shown != wanted.answer && wanted.answer != Some(Answer::Wait);
+    let client = &operator.client;
+    if ends_wait && staleness::has_changed(client, &key.namespace, view.versions()).await? {
+        return Ok(false);
+    }
+    let api = workload::Workload {
+        client,
+        namespace: &key.namespace,
+        reference: &workload.reference,
+    };
+    (operator.store.protections).amend(key, |known| known.is_fresh = false);
+    verdict::show(&api, Some(workload), wanted).await?;
+    Ok(true)
 }

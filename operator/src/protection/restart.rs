@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use kube::api::Patch;
 use quorate_client::ApiError;
 use quorate_crds::{DistributedConfig, RestartState, head::Head};
 use quorate_judge::{
@@ -246,7 +247,8 @@ impl Restarter<'_> {
             (Some(entry), _) => api.disown(entry).await?,
             (None, Some(name)) => {
                 let patch = json!({"status": {"currentRevision": name}});
-                api.patch_status(&if_unchanged(workload, patch)).await?;
+                api.patch_status(Patch::Merge(if_unchanged(workload, patch)))
+                    .await?;
             }
             (None, None) => return Ok(false),
         }

@@ -1,21 +1,26 @@
 //! Shows a verdict in the status of a workload, where people and deploy tools look.
 //!
 //! Every kind gets a condition of Quorate's own, which is `Unknown` while a change is under way,
-//! and `False` after a failure. A Deployment whose release has failed also gets `Progressing` with
+//! `True` while it waits for a tool or a person, and `False` after a failure.
+//!
+//! A Deployment whose release has failed also gets `Progressing` with
 //! the reason `ProgressDeadlineExceeded`, the only failure that kubectl, Argo CD and kstatus all
 //! know. Its controller would overwrite that, or leave it for the next template. So admission keeps
 //! it for the failed template, and drops it in the first write for another.
 
 use jiff::Timestamp;
+use kube::api::Patch;
 use quorate_client::ApiError;
 use quorate_crds::names::{ACCEPTED_CONDITION, FAILED_TEMPLATE};
-use quorate_judge::observed::ShownVerdict;
+use quorate_judge::observed::{Acceptance, Answer, Marks, ObservedWorkload, ShownVerdict};
 use serde_json::{Value, json};
 
 use super::{
     parse::{identify, pod_template},
+    signal,
     workload::Workload,
 };
+use crate::workloads::template::marks_of;
 
 const PROGRESSING: &str = "Progressing";
 const FAILURE: &str = "ProgressDeadlineExceeded";
@@ -42,7 +47,10 @@ pub fn shown(workload: &Value) -> Option<ShownVerdict> {
         reason: text("reason"),
         message: text("message"),
         failed_template: failed.filter(|_| fails).map(str::to_owned),
-        is_pending: own["status"] == "Unknown",
+        acceptance: [Acceptance::Open, Acceptance::Deferred]
+            .into_iter()
+            .find(|acceptance| own["status"] == acceptance.as_str())
+            .unwrap_or_default(),
     })
 }
 
@@ -95,11 +103,7 @@ fn with_verdict(
     all.extend(verdict.map(|verdict| {
         made(
             ACCEPTED_CONDITION,
-            if verdict.is_pending {
-                "Unknown"
-            } else {
-                "False"
-            },
+            verdict.acceptance.as_str(),
             &verdict.reason,
             &verdict.message,
         )
@@ -107,21 +111,41 @@ fn with_verdict(
     all
 }
 
-/// Writes a verdict or its end, unless the template is no longer the one with this digest.
+/// What the status of a workload is to say.
+#[derive(Clone, Default)]
+pub struct Wanted {
+    /// The verdict.
+    pub verdict: Option<ShownVerdict>,
+    /// The answer to Helm.
+    pub answer: Option<Answer>,
+}
+
+impl Wanted {
+    /// Whether a workload with this verdict and these marks needs no write.
+    pub(super) fn is_shown(&self, shown: Option<&ShownVerdict>, marks: Marks) -> bool {
+        shown == self.verdict.as_ref() && marks.signal.map(|signal| signal.answer) == self.answer
+    }
+}
+
+/// Writes a verdict or its end. With a workload that was `judged`, it does so only if neither the
+/// template nor the signal has changed since, as both do when Helm begins a release.
 ///
 /// # Errors
 /// Those of the API server.
 pub async fn show(
     api: &Workload<'_>,
-    template: Option<&str>,
-    verdict: Option<&ShownVerdict>,
+    judged: Option<&ObservedWorkload>,
+    wanted: &Wanted,
 ) -> Result<(), ApiError> {
     let Some(stored) = api.get_json().await? else {
         return Ok(());
     };
-    let is_other_template =
-        template.is_some_and(|digest| identify(pod_template(&stored)).digest() != digest);
-    if is_other_template || shown(&stored).as_ref() == verdict {
+    let (marks, verdict) = (marks_of(&stored), wanted.verdict.as_ref());
+    let has_moved_on = judged.is_some_and(|judged| {
+        !identify(pod_template(&stored)).is_like(&judged.template)
+            || marks.signal != judged.state.marks.signal
+    });
+    if has_moved_on || wanted.is_shown(shown(&stored).as_ref(), marks) {
         return Ok(());
     }
     let failed = verdict.and_then(|verdict| verdict.failed_template.as_ref());
@@ -129,9 +153,15 @@ pub async fn show(
     if stored["metadata"]["annotations"][FAILED_TEMPLATE] != json!(failed) {
         metadata["annotations"] = json!({FAILED_TEMPLATE: failed});
     }
-    let conditions = with_verdict([&stored, &stored], verdict, Timestamp::now());
-    api.patch_status(&json!({"metadata": metadata, "status": {"conditions": conditions}}))
-        .await
+    let now = Timestamp::now();
+    let mut conditions = with_verdict([&stored, &stored], verdict, now);
+    if marks.signal.map(|signal| signal.answer) != wanted.answer {
+        let failure = verdict.map_or("", |verdict| &verdict.message);
+        conditions.retain(|condition| !signal::is_signal(condition));
+        conditions.extend((wanted.answer).map(|answer| signal::condition(answer, failure, now)));
+    }
+    let patch = json!({"metadata": metadata, "status": {"conditions": conditions}});
+    api.patch_status(Patch::Merge(patch)).await
 }
 
 /// The operations for a controller's write of the status of a Deployment with a verdict.
@@ -175,7 +205,7 @@ mod tests {
             reason: "ReleaseFailed".into(),
             message: "it crashed".into(),
             failed_template: Some(identify(pod_template(&failed)).digest()),
-            is_pending: false,
+            acceptance: Acceptance::Refused,
         };
         failed["status"]["conditions"] =
             with_verdict([&failed, &failed], Some(&verdict), Timestamp::UNIX_EPOCH).into();

@@ -14,7 +14,7 @@ use quorate_client::{ApiError, Cause, found};
 use quorate_crds::{WorkloadKind, WorkloadRef, names};
 use quorate_judge::{
     Key, Reason,
-    observed::{ObservedWorkload, TemplateKind},
+    observed::{Acceptance, ObservedWorkload, TemplateKind},
     status::workload_event,
 };
 use quorate_protection::{batch, pacing};
@@ -51,12 +51,13 @@ pub(super) async fn withdraw(api: &Workload<'_>) -> Result<bool, ApiError> {
     if is_slowed {
         api.patch(&read, patch).await?;
     }
-    if read.shown.is_some() {
+    let has_verdict = read.state.marks.has_verdict;
+    if has_verdict {
         let selector = format!("{},{}", read.state.selector, names::HALTED);
         delete_pods(api.client, Some(api.namespace), &selector).await?;
-        verdict::show(api, None, None).await?;
+        verdict::show(api, None, &verdict::Wanted::default()).await?;
     }
-    Ok(is_slowed || read.shown.is_some())
+    Ok(is_slowed || has_verdict)
 }
 
 fn waits(workload: &ObservedWorkload) -> bool {
@@ -65,7 +66,8 @@ fn waits(workload: &ObservedWorkload) -> bool {
 
 /// What the end of its verdict exposes a workload to.
 fn exposure(workload: &ObservedWorkload) -> Option<&'static str> {
-    let verdict = workload.shown.as_ref().filter(|shown| !shown.is_pending)?;
+    let verdict =
+        (workload.shown.as_ref()).filter(|shown| shown.acceptance == Acceptance::Refused)?;
     let are_pods_failing = verdict.reason == Reason::PodsFailing.as_str();
     let is_halted = waits(workload)
         && !workload.is_set()

@@ -202,9 +202,9 @@ impl Workload<'_> {
         Ok(read.and_then(|raw| serde_json::from_str(raw.json()).ok()))
     }
 
-    /// Merges a patch into the status.
-    pub async fn patch_status(&self, patch: &Value) -> Result<(), ApiError> {
-        let (name, params, patch) = (&self.reference.name, params(), Patch::Merge(patch));
+    /// Patches the status.
+    pub async fn patch_status(&self, patch: Patch<Value>) -> Result<(), ApiError> {
+        let (name, params) = (&self.reference.name, params());
         let written = self.text(|all| all.patch_subresource("status", name, &params, &patch));
         (call(
             || format!("patch the status of {}", self.reference),

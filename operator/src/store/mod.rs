@@ -180,6 +180,8 @@ struct ConfigEntry {
     pods: PodListing,
     failed_pods: failed_pods::FailedPods,
     job_pods: Vec<jobs::JobPod>,
+    /// Those Jobs themselves, while none has succeeded with the published change.
+    whole_jobs: Vec<jobs::Job>,
     counters: Option<Box<counters::Counters>>,
     step_state: Option<StepState>,
     logs: Option<Box<logs::KnownLogs>>,

@@ -14,7 +14,7 @@ use quorate_crds::{ChangedSource, DistributedConfig, WorkloadKind, WorkloadRef, 
 use quorate_judge::{
     Key,
     observed::{
-        COPY_INFIX, ObservedWorkload,
+        COPY_INFIX, ObservedWorkload, Signal,
         plain_pods::{Attempts, PlainPods},
         protections::{CopyObstacle, HelmRevision, Lack},
     },
@@ -61,6 +61,10 @@ pub struct Protection {
     pub lacking: Arc<BTreeMap<Source, Lack>>,
     /// Whether Helm still waits for a release that is halted.
     pub has_waiting_tool: bool,
+    /// What Helm was last told. Before Kubernetes 1.37, a StatefulSet loses that condition.
+    pub signal: Option<Signal>,
+    /// The last write of the template for which Helm is known not to wait any more.
+    pub answered_write: Option<Timestamp>,
     /// The Job that a pending release runs as a hook.
     pub running_hook: Option<String>,
     /// A digest of the objects that were last compared with the namespace's quotas.

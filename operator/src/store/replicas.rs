@@ -7,7 +7,11 @@ use std::{
 
 use quorate_judge::{
     Key,
-    observed::{Pod, ReplicaReport, health::Recheck, jobs::JobPod},
+    observed::{
+        Pod, ReplicaReport,
+        health::Recheck,
+        jobs::{Job, JobPod},
+    },
 };
 use tokio::time::Instant;
 
@@ -395,14 +399,22 @@ impl Store {
         };
     }
 
-    /// Records a list of the pods of the Jobs that read the config.
-    pub fn job_pods_listed(&self, key: &Key, pods: Vec<JobPod>) {
+    /// Records a list of the Jobs that read the config, and of their pods.
+    pub fn jobs_listed(&self, key: &Key, jobs: Vec<Job>, pods: Vec<JobPod>) {
         if let Some(entry) = self.lock().live_entry(key) {
-            entry.job_pods = pods;
+            (entry.whole_jobs, entry.job_pods) = (jobs, pods);
         }
     }
 
-    /// Those pods, as last listed.
+    /// Those Jobs, as last listed.
+    #[must_use]
+    pub fn whole_jobs(&self, key: &Key) -> Vec<Job> {
+        let inner = self.lock();
+        let entry = inner.entries.get(key);
+        entry.map_or_else(Vec::new, |entry| entry.whole_jobs.clone())
+    }
+
+    /// Their pods, as last listed.
     #[must_use]
     pub fn job_pods(&self, key: &Key) -> Vec<JobPod> {
         let inner = self.lock();

@@ -2,25 +2,21 @@
 //!
 //! Helm 4 writes a ConfigMap, applies the unchanged config, and reads its status at once. The
 //! generation has not changed, so it cannot tell that this status is about the change before. The
-//! webhook therefore holds that write until the status is about the present sources. It does the
-//! same for a failed Deployment that keeps its template, whose correction may be in a ConfigMap.
-//! Flux writes no unchanged object, so the webhook holds the write by which a Kustomization begins
-//! its health checks. It admits every request, whatever goes wrong.
+//! webhook therefore holds that write until the status is about the present sources. Flux writes no
+//! unchanged object, so the webhook holds the write by which a Kustomization begins its health
+//! checks. A protected workload that Helm applies gets a condition in place of a delay. The webhook
+//! admits every request, whatever goes wrong.
 
 use std::{sync::Arc, time::Duration};
 
 use axum::{Router, body::Body, extract::State, response::IntoResponse, routing::post};
 use futures::{StreamExt, stream};
 use http::StatusCode;
-use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use kube::{
-    Api, Client,
-    api::{ApiResource, DynamicObject},
-};
+use kube::{Api, Client};
 use quorate_client::{ApiError, found};
-use quorate_crds::{DistributedConfig, WorkloadRef};
+use quorate_crds::{DistributedConfig, DistributedConfigStatus, WorkloadRef};
 use quorate_injection::request::list;
-use quorate_judge::{Key, observed::TemplateKind};
+use quorate_judge::{Key, observed::Answer};
 use quorate_resolve::workload::is_name;
 use serde_json::{Value, json};
 use tokio::{
@@ -31,7 +27,10 @@ use tokio::{
 use super::{MAX_WAITING_BYTES, read_body, respond, review};
 use crate::{
     Operator,
-    api::{call, resource},
+    api::call,
+    observe::staleness,
+    protection::{self, workload::Workload},
+    workloads::template::marks_of,
 };
 
 /// The longest time that a write is held. The API server gives up after five seconds.
@@ -53,6 +52,7 @@ struct Holder {
 pub fn routes(operator: Arc<Operator>, client: Client) -> Router {
     Router::new()
         .route("/await-status", post(answer))
+        .route("/signal-helm", post(signal_helm))
         .with_state(Arc::new(Holder {
             operator,
             client,
@@ -85,6 +85,23 @@ async fn answer(
             configs = configs.len(),
             "a deploy tool may read the status of the change before, because the new status is late"
         );
+    }
+    Ok(respond(&review::answer(&uid, json!({"allowed": true}))))
+}
+
+async fn signal_helm(
+    State(holder): State<Arc<Holder>>,
+    body: Body,
+) -> Result<impl IntoResponse, StatusCode> {
+    let (body, _waiting) = read_body(body, &holder.waiting_bytes).await?;
+    let (request, uid) = review::parse(&body)?;
+    if let Some(config) = holder.configs_for(&request).first() {
+        let signalled = timeout(LONGEST_DELAY, Box::pin(holder.signal(config, &request))).await;
+        if !matches!(signalled, Ok(Ok(()))) {
+            let error = signalled.ok().and_then(Result::err);
+            let error = error.map(|error| error.to_string());
+            tracing::warn!(%config, error, "Helm may not wait for the trial of its change");
+        }
     }
     Ok(respond(&review::answer(&uid, json!({"allowed": true}))))
 }
@@ -136,45 +153,56 @@ impl Holder {
     /// replica may be called, so this reads the API server and not the caches of the leader.
     async fn has_old_status(&self, namespace: &str, name: &str) -> Result<bool, ApiError> {
         let _turn = self.turns.acquire().await;
-        let configs = Api::<DistributedConfig>::namespaced(self.client.clone(), namespace);
-        let config = found(
-            call(
-                || format!("get DistributedConfig {name}"),
-                configs.get(name),
-            )
-            .await,
-        )?;
-        let status = config.and_then(|config| config.status).unwrap_or_default();
-        for (object, observed) in &status.observed_sources {
-            let version = self.version(namespace, object).await?;
-            if version.is_some_and(|version| version != *observed) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        let status = self.read_status(namespace, name).await?;
+        staleness::has_changed(&self.client, namespace, status.observed_sources).await
     }
 
-    /// The version of `KIND NAMESPACE/NAME`, in the form of `status.observedSources`. Returns
-    /// `None` for what a release in this namespace does not write beside the config.
-    async fn version(&self, namespace: &str, object: &str) -> Result<Option<String>, ApiError> {
-        let [kind, of_namespace, name] = object.split([' ', '/']).collect::<Vec<_>>()[..] else {
-            return Ok(None);
+    async fn read_status(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<DistributedConfigStatus, ApiError> {
+        let configs = Api::<DistributedConfig>::namespaced(self.client.clone(), namespace);
+        let read = call(
+            || format!("get DistributedConfig {name}"),
+            configs.get(name),
+        );
+        let config = found(read.await)?;
+        Ok(config.and_then(|config| config.status).unwrap_or_default())
+    }
+
+    /// Makes Helm wait for a workload whose pods may lack a change, until the leader has answered.
+    ///
+    /// The API server repeats a request whose object has changed meanwhile, so the last call for a
+    /// request finds nothing to write.
+    async fn signal(&self, config: &Key, request: &Value) -> Result<(), ApiError> {
+        let (new, old) = (&request["object"], &request["oldObject"]);
+        let shown = marks_of(old).signal.map(|signal| signal.answer);
+        // Another webhook may still refuse a new template, so its sources must go on waiting.
+        let keeps_template = new["spec"]["template"] == old["spec"]["template"];
+        let must_wait =
+            keeps_template && (shown == Some(Answer::Wait) || self.may_lack_change(config).await?);
+        let kind = new["kind"].as_str().and_then(|kind| kind.parse().ok());
+        let name = request["name"].as_str().map(str::to_owned);
+        let needs_write = shown != must_wait.then_some(Answer::Wait);
+        let (Some(kind), Some(name), true) = (kind, name, needs_write) else {
+            return Ok(());
         };
-        let (resource, is_workload) = match (kind, kind.parse()) {
-            _ if of_namespace != namespace || !is_name(name) => return Ok(None),
-            ("ConfigMap", _) => (ApiResource::erase::<ConfigMap>(&()), false),
-            ("Secret", _) => (ApiResource::erase::<Secret>(&()), false),
-            (_, Ok(kind)) => (resource(TemplateKind::Workload(kind)), true),
-            (_, Err(_)) => return Ok(None),
+        let workload = Workload {
+            client: &self.client,
+            namespace: &config.namespace,
+            reference: &WorkloadRef { kind, name },
         };
-        let api = Api::<DynamicObject>::namespaced_with(self.client.clone(), namespace, &resource);
-        let read = found(call(|| format!("get {object}"), api.get_metadata(name)).await)?;
-        let metadata = read.map_or_default(|read| read.metadata);
-        let version = if is_workload {
-            metadata.generation.map(|number| number.to_string())
-        } else {
-            metadata.resource_version
-        };
-        Ok(Some(version.unwrap_or_default()))
+        protection::begin_release(&workload, must_wait).await
+    }
+
+    async fn may_lack_change(&self, config: &Key) -> Result<bool, ApiError> {
+        let _turn = self.turns.acquire().await;
+        let status = self.read_status(&config.namespace, &config.name).await?;
+        let mut conditions = status.conditions.iter();
+        if conditions.any(|of| of.type_ == "Ready" && of.status == "False") {
+            return Ok(status.revision.is_some());
+        }
+        staleness::has_changed(&self.client, &config.namespace, status.observed_sources).await
     }
 }

@@ -26,9 +26,11 @@ use axum::{
 };
 use http::StatusCode;
 use kube::Client;
+use quorate_crds::WorkloadRef;
 use quorate_http_server::{MAX_BODY_BYTES, Server, Socket};
 use quorate_injection::Parameters;
-use quorate_judge::Key;
+use quorate_judge::{Key, observed::is_generated};
+use quorate_protection::Level;
 use rustls::ServerConfig;
 use tokio::{
     net::TcpListener,
@@ -95,7 +97,17 @@ impl Webhook {
             .with_no_client_auth()
             .with_cert_resolver(rotation.clone());
         let tls = TlsAcceptor::from(Arc::new(tls));
-        let mut routes = routes(parameters, installation)
+        let of_store = Arc::clone(operator);
+        let other_protection = move |namespace: &str, workload: &WorkloadRef| {
+            let store = &of_store.store;
+            let configs = store.protections.configs_of(namespace, workload);
+            let mut configs = configs.iter().filter_map(|key| store.config(key));
+            (
+                store.protections.label(namespace).unwrap_or(Level::Off),
+                configs.any(|config| !is_generated(&config)),
+            )
+        };
+        let mut routes = routes(parameters, installation, other_protection)
             .merge(current_status::routes(Arc::clone(operator), client.clone()));
         if operator.store.protections.is_enabled {
             routes = routes.merge(protection::routes(Arc::clone(operator), client.clone()));
@@ -126,10 +138,14 @@ struct Reviewer {
     waiting_bytes: Semaphore,
 }
 
-fn routes(parameters: Parameters, installation: warnings::Installation) -> Router {
+fn routes(
+    parameters: Parameters,
+    installation: warnings::Installation,
+    other_protection: impl Fn(&str, &WorkloadRef) -> (Level, bool) + Clone + Send + Sync + 'static,
+) -> Router {
     let installation = Arc::new(installation);
     let warn = move |body: &[u8], parameters: &Parameters| {
-        warnings::review(body, parameters, &installation)
+        warnings::review(body, parameters, &installation, &other_protection)
     };
     Router::new()
         .route(
@@ -211,9 +227,13 @@ mod tests {
             (Body::from(r#"{"request": {"uid": "1"}}"#), 200),
         ] {
             let request = http::Request::post("/inject").body(body).unwrap();
-            let response = routes(Parameters::default(), warnings::Installation::default())
-                .oneshot(request)
-                .await;
+            let response = routes(
+                Parameters::default(),
+                warnings::Installation::default(),
+                |_, _| (Level::Off, false),
+            )
+            .oneshot(request)
+            .await;
             assert_eq!(response.unwrap().status(), status);
         }
     }

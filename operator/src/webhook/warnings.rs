@@ -4,15 +4,18 @@
 //! `protection-warnings.yaml` say the same. The API server begins their warnings with "Validation
 //! failed", although it admits the object.
 
+use std::collections::BTreeSet;
+
 use http::StatusCode;
-use quorate_crds::{Rollout, WorkloadKind, names::PROTECT};
-use quorate_injection::{LABEL, Parameters, wish};
-use quorate_judge::status::short_deadline;
-use quorate_protection::{Level, Settings, pacing};
+use quorate_crds::{Rollout, WorkloadKind, WorkloadRef, names::PROTECT};
+use quorate_injection::{LABEL, Parameters, misspelling, wish};
+use quorate_judge::{observed::Acceptance, status::short_deadline};
+use quorate_protection::{Level, OPERATOR_VERSION, Settings, pacing};
 use quorate_resolve::workload::pod_of;
 use serde_json::{Value, json};
 
 use super::review::{answer, check_size, parse};
+use crate::{protection::shown, workloads::template::marks_of};
 
 const CHECK_COMMAND: &str = "quorate.io/check-command";
 
@@ -27,11 +30,16 @@ pub struct Installation {
     pub protected: Vec<WorkloadKind>,
 }
 
+/// What protects a workload of a namespace besides its annotation: the namespace's label, and
+/// whether a config that a user has written names it.
+pub type OtherProtection<'a> = &'a dyn Fn(&str, &WorkloadRef) -> (Level, bool);
+
 /// Returns the review that admits the request's object, with its warnings.
 pub fn review(
     body: &[u8],
     parameters: &Parameters,
     installation: &Installation,
+    other_protection: OtherProtection<'_>,
 ) -> Result<Value, StatusCode> {
     let (request, uid) = parse(body)?;
     let [new, old] = [&request["object"], &request["oldObject"]];
@@ -48,6 +56,7 @@ pub fn review(
     }
     warnings.extend(of_canary(new).filter(|_| protected.contains(&WorkloadKind::Deployment)));
     warnings.extend(of_new_check(new, old));
+    warnings.extend(of_ended_protection(&request, other_protection));
     Ok(answer(&uid, json!({"allowed": true, "warnings": warnings})))
 }
 
@@ -88,15 +97,32 @@ fn of_protection(object: &Value, protected: &[WorkloadKind]) -> Vec<String> {
         reasons.push("here. It is an annotation of a workload, and a label of a namespace".into());
     }
     let warning = |reason| format!("{PROTECT} has no effect {reason}");
-    let misspelt = [object, pod_of(object)].into_iter().any(|holder| {
-        let all = holder["metadata"]["annotations"].as_object();
-        let mut keys = all.into_iter().flat_map(|all| all.keys());
-        keys.any(|key| key.starts_with(PROTECT) && key != PROTECT)
-    });
-    let misspelt =
-        misspelt.then(|| format!("an annotation has no effect: it must be exactly {PROTECT}"));
+    let holders = [object, pod_of(object)].into_iter();
+    let annotations = holders.filter_map(|holder| holder["metadata"]["annotations"].as_object());
+    let keys: BTreeSet<_> = annotations.flat_map(|all| all.keys()).collect();
+    let keys = keys.into_iter().filter(|key| *key != OPERATOR_VERSION);
+    let misspelt = keys.filter_map(|key| misspelling(key)).take(MAX_PROBLEMS);
     let warnings = reasons.into_iter().map(warning).chain(misspelt);
     warnings.chain(Settings::of(object).warnings).collect()
+}
+
+/// Warns if a write ends the protection that keeps a failed change from the pods.
+fn of_ended_protection(request: &Value, other_protection: OtherProtection<'_>) -> Option<String> {
+    let [new, old] = [&request["object"], &request["oldObject"]];
+    let verdict = shown(old).filter(|shown| shown.acceptance == Acceptance::Refused)?;
+    let workload = WorkloadRef {
+        kind: new["kind"].as_str()?.parse().ok()?,
+        name: new["metadata"]["name"].as_str()?.to_owned(),
+    };
+    let (label, has_own_config) = other_protection(request["namespace"].as_str()?, &workload);
+    let ends = marks_of(old).asks(label) && !marks_of(new).asks(label) && !has_own_config;
+    ends.then(|| {
+        format!(
+            "without {PROTECT}, the next pods get the change that Quorate has kept from them ({}). \
+             Correct that change, or put the annotation back",
+            verdict.reason
+        )
+    })
 }
 
 /// What keeps a protected Deployment from waiting with its canary.
@@ -151,13 +177,51 @@ fn of_new_check(new: &Value, old: &Value) -> Option<String> {
 mod tests {
     use super::*;
 
+    const fn nothing_else(_: &str, _: &WorkloadRef) -> (Level, bool) {
+        (Level::Off, false)
+    }
+
+    #[test]
+    fn the_end_of_protection_is_warned_of_while_a_change_is_kept_away() {
+        let web = |protect: Option<&str>, accepted| {
+            let condition =
+                json!({"type": "quorate.io/Accepted", "status": accepted, "reason": "RolledBack"});
+            let annotations = protect.map_or_else(|| json!({}), |value| json!({PROTECT: value}));
+            json!({"kind": "Deployment", "metadata": {"name": "web", "annotations": annotations},
+                "spec": {"template": {}}, "status": {"conditions": [condition]}})
+        };
+        for (protect, accepted, other, is_warned) in [
+            (None, "False", (Level::Off, false), true),
+            (Some("false"), "False", (Level::Sources, false), true),
+            (Some("true"), "False", (Level::Off, false), false),
+            (None, "Unknown", (Level::Off, false), false),
+            (None, "False", (Level::Sources, false), false),
+            (None, "False", (Level::Off, true), false),
+        ] {
+            let request = json!({"namespace": "shop", "object": web(protect, accepted),
+                "oldObject": web(Some("true"), accepted)});
+            let warning = of_ended_protection(&request, &|_, _| other);
+            assert_eq!(
+                warning.is_some(),
+                is_warned,
+                "{protect:?} {accepted} {other:?}"
+            );
+        }
+    }
+
     fn warnings(object: &Value, protected: &[WorkloadKind]) -> String {
         let body = json!({"request": {"uid": "1", "object": object}}).to_string();
         let installation = Installation {
             namespace: "quorate-system".into(),
             protected: protected.to_vec(),
         };
-        let review = review(body.as_bytes(), &Parameters::default(), &installation).unwrap();
+        let review = review(
+            body.as_bytes(),
+            &Parameters::default(),
+            &installation,
+            &nothing_else,
+        )
+        .unwrap();
         assert_eq!(review["response"]["allowed"], true);
         review["response"]["warnings"].to_string()
     }
@@ -183,7 +247,7 @@ mod tests {
             (json!({"labels": {PROTECT: "true"}}), "no effect here"),
             (
                 json!({"annotations": {"quorate.io/protected": "true"}}),
-                "must be exactly",
+                "did you mean quorate.io/protect?",
             ),
         ] {
             let object =
@@ -248,6 +312,7 @@ mod tests {
                 body.to_string().as_bytes(),
                 &Parameters::default(),
                 &installation,
+                &nothing_else,
             );
             let found = found.unwrap().to_string();
             assert_eq!(found.contains("need the label"), is_warned, "{found}");

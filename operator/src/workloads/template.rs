@@ -8,7 +8,9 @@ use k8s_openapi::apimachinery::pkg::{
 };
 use kube::core::Selector;
 use quorate_crds::{WorkloadKind, names, rank};
-use quorate_judge::observed::{Availability, Marks, Succession, Template, TemplateKind};
+use quorate_judge::observed::{
+    Answer, Availability, Marks, Signal, Succession, Template, TemplateKind,
+};
 use quorate_protection::Settings;
 use serde::Deserialize;
 
@@ -92,8 +94,9 @@ struct Ordinals {
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 struct Condition {
+    last_transition_time: Option<Time>,
     r#type: String,
     status: String,
     reason: String,
@@ -225,14 +228,20 @@ fn marks(workload: &Object, pods: &Metadata) -> Marks {
     let settings = Settings::read(|name| {
         [metadata, pods].map(|holder| holder.annotations.get(name).map(String::as_str))
     });
-    let mut conditions = status.conditions.iter().flatten();
-    let verdict = conditions.find(|condition| condition.r#type == names::ACCEPTED_CONDITION);
+    let condition = |name: &str| (status.conditions.iter().flatten()).find(|of| of.r#type == name);
+    let verdict = condition(names::ACCEPTED_CONDITION);
+    let signal = Answer::ALL.into_iter().find_map(|answer| {
+        let own = condition(answer.condition()).filter(|of| of.reason == names::SIGNAL_REASON)?;
+        let since = own.last_transition_time.as_ref()?.0;
+        Some(Signal { answer, since })
+    });
     let has_stamp = pods.annotations.contains_key(names::STAMP);
     Marks {
         protect: settings.level,
         settings: digest_of_settings(&settings.spec),
         keeps_its_pods: spec.update_strategy.r#type == "OnDelete",
-        has_verdict: verdict.is_some(),
+        has_verdict: verdict.is_some() || signal.is_some(),
+        signal,
         has_failed: verdict.is_some_and(|verdict| verdict.status == "False"),
         has_controller: metadata.owner_references.iter().any(|of| of.controller),
         may_wait: (has_stamp && spec.min_ready_seconds > 0)

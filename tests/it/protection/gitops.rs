@@ -72,7 +72,9 @@ async fn a_change_shows_from_its_first_moment_until_it_has_passed() {
             continue;
         }
         kubectl(&env, "rollout pause deployment/web").unwrap();
-        until_accepted(&env, kind, None).await;
+        let paused = until_accepted(&env, kind, Some("True")).await;
+        let said = condition(&paused, ACCEPTED_CONDITION)["message"].to_string();
+        assert!(said.contains("the Deployment is paused"), "{said}");
         let hurry = "annotate --overwrite deployment/web quorate.io/settle-time=1s";
         kubectl(&env, hurry).unwrap();
         let is_stamped = |of: &Value| stamp(of) != stamp(&before);
@@ -132,8 +134,8 @@ async fn helm_fails_for_a_template_that_brings_an_accident_and_not_for_its_corre
         upgrade(corrected, file).unwrap();
         env.reason("deployment-web", "Published").await;
     }
-    // Negative control: an accident that no template brings fails no later deploy.
-    upgrade("d", "[").unwrap();
+    // Negative control: an accident that no template brings fails Helm, and not the template.
+    upgrade("d", "[").unwrap_err();
     let web = until_accepted(&env, "deployment", Some("False")).await;
     assert_eq!(condition(&web, "Progressing")["status"], "True");
 }
@@ -308,19 +310,23 @@ async fn flux_begins_its_health_checks_only_when_the_workload_shows_the_change()
     );
     let own = json!({"apiVersion": format!("{group}/v1"), "kind": "Kustomization", "metadata": {"name": "shop"}});
     env.cluster.create(&path, &own.to_string()).unwrap();
-    let show = |healthy: &str| {
+    let show = |healthy: &str, commit: &str| {
         let entries = [json!({"id": format!("{}_web_apps_Deployment", env.namespace)})];
-        let conditions = [json!({"type": "Healthy", "status": healthy})];
+        let conditions = [json!({"type": "Healthy", "status": healthy, "message": commit})];
         let status =
             json!({"status": {"conditions": conditions, "inventory": {"entries": entries}}});
         env.cluster
             .merge(&format!("{path}/shop/status"), &status)
             .unwrap();
     };
-    for (mode, accepted) in [("good", None), ("better", Some("Unknown"))] {
-        show("True");
+    // A check that a new commit has cancelled leaves the condition Unknown.
+    for (before, mode, accepted) in [
+        ("True", "good", None),
+        ("Unknown", "better", Some("Unknown")),
+    ] {
+        show(before, "earlier");
         set_mode(&env, mode);
-        show("Unknown");
+        show("Unknown", mode);
         let web = env.get("deployment", "web");
         let shown = condition(&web, ACCEPTED_CONDITION);
         assert_eq!(shown["status"].as_str(), accepted, "{mode}");

@@ -4,6 +4,7 @@
 mod caveats;
 mod dependencies;
 mod forecast;
+mod helm_wait;
 mod overlap;
 mod refusals;
 mod reloader;
@@ -110,6 +111,9 @@ pub async fn run(cluster: &Cluster, printer: Printer, options: &ProtectArgs) -> 
     warnings.extend(added_time.and_then(AddedTime::caveat));
     warnings.extend(caveats::of(workload.kind, &object, &content));
     warnings.extend(added_time.and_then(AddedTime::short_deadline));
+    if (config.as_ref()).is_none_or(|config| lookup::is_generated(config, workload)) {
+        warnings.extend(helm_wait::of(cluster, (workload, &object), &spec).await);
+    }
     let shared_claims = overlap::shared_claims(cluster, &object).await;
     warnings.extend(overlap::of(workload.kind, &object, &shared_claims));
     let applies = options.apply || printer.dry_run;

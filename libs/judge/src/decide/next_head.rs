@@ -142,7 +142,8 @@ impl NextHead<'_> {
         if let Some(before) = before.filter(|_| inputs.workload.is_some()) {
             self.record_evidence(before, &mut head);
         }
-        if is_change && !is_undo && inputs.has_no_pod_for_steps() && !inputs.is_for_restarts() {
+        let has_no_reader = inputs.has_no_pod_for_steps() || passed::are_all_blind(inputs);
+        if is_change && !is_undo && has_no_reader && !inputs.is_for_restarts() {
             head.rollout_state.health.untried = Some(head.revision);
         }
         records::update(&rollout_of(spec), before, &mut head, inputs);

@@ -261,6 +261,20 @@ pub struct Readers {
     pub all: Vec<Reader>,
 }
 
+impl PodHealth {
+    /// The containers from which a `subPath` hides each change until they restart.
+    pub fn blind_readers(&self) -> impl Iterator<Item = &Reader> {
+        let all = self.readers.iter().flat_map(|readers| &readers.all);
+        all.filter(|reader| !reader.sees_changes)
+    }
+
+    /// Whether such a container has started on older files than its pod has now.
+    #[must_use]
+    pub fn misses_a_change(&self) -> bool {
+        (self.blind_readers()).any(|reader| self.outdated.contains(&reader.container))
+    }
+}
+
 /// The latest run of such a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reader {

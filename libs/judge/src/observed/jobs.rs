@@ -1,4 +1,4 @@
-//! What is known of the pods of Jobs that read a config, whether or not its selector has them.
+//! What is known of the Jobs that read a config, whether or not its selector has their pods.
 
 /// A pod of a Job.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,4 +37,17 @@ pub enum JobState {
     Failed,
     /// It has done its work.
     Succeeded,
+}
+
+/// A Job whose pods read a config.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Job {
+    /// Its uid.
+    pub uid: String,
+    /// Its name.
+    pub name: String,
+    /// The Unix second at which its controller began to start pods.
+    pub started_at: i64,
+    /// Whether it has succeeded, once it has ended for good.
+    pub has_succeeded: Option<bool>,
 }

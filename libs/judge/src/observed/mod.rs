@@ -17,6 +17,7 @@ mod published;
 mod refused_pods;
 mod selected;
 mod sight;
+mod signal;
 mod snapshot;
 mod sources;
 mod templates;
@@ -35,6 +36,7 @@ pub use published::{Published, versioned, watched};
 pub use refused_pods::RefusedPods;
 pub use selected::{Member, Members, Size};
 pub use sight::{Blindness, Gap, Sight};
+pub use signal::{Answer, Signal};
 pub use snapshot::{
     ArchiveFailure, Assessment, HeadSnapshot, Log, LogEntry, ObservedCandidate, ObservedHead,
     PublishedHead, Version,
@@ -45,7 +47,7 @@ pub use templates::{
     WorkloadsUnknown,
 };
 pub use versions::{
-    COPY_INFIX, Deployer, ObservedWorkload, ShownVerdict, TemplateId, TemplateVersion,
+    Acceptance, COPY_INFIX, Deployer, ObservedWorkload, ShownVerdict, TemplateId, TemplateVersion,
     revision_name,
 };
 pub use writes::{LastWrite, Tool};

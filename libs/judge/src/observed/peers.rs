@@ -53,8 +53,10 @@ pub struct Peer {
     pub is_blind: bool,
     /// Whether the first pod of a change has yet to become ready.
     pub is_starting: bool,
-    /// Whether its change waits for a deploy tool, which may be waiting for the configs.
+    /// Whether its change waits for a deploy tool, which may be waiting for other readers.
     pub awaits_tool: bool,
+    /// Whether a deploy tool may be waiting for it.
+    pub is_awaited: bool,
     /// Whether it waits for another reader's verdict on a ConfigMap.
     pub follows_another: bool,
     /// The readers whose news a protected workload waits for. A config asks again by itself.
@@ -129,10 +131,19 @@ impl Peer {
             is_blind: true,
             is_starting: false,
             awaits_tool: false,
+            is_awaited: false,
             follows_another: false,
             awaited: Vec::new(),
             sources: Vec::new(),
         }
+    }
+
+    /// Whether `other` may wait for this reader to try a change. That wait would never end if this
+    /// reader waited for the deploy tool, and the tool for `other`.
+    #[must_use]
+    pub const fn can_try_for(&self, other: &Self) -> bool {
+        let is_awaited = other.is_awaited || other.reader.kind.is_none();
+        self.can_try && !(self.awaits_tool && is_awaited)
     }
 
     /// What it has made of a source.

@@ -5,7 +5,9 @@ use std::{collections::BTreeMap, sync::Arc};
 use jiff::Timestamp;
 use kube_core::ResourceExt;
 use quorate_crds::head::{Head, Salting, hex};
-use quorate_crds::{Cause, DistributedConfig, ObjectVersion, ProtectedWorkload, head::Bundle};
+use quorate_crds::{
+    Cause, DistributedConfig, ObjectVersion, ProtectedWorkload, head::Bundle, rank,
+};
 use quorate_resolve::workload::origin;
 use quorate_resolve::{
     Keys, SourceKind, SourceRef, Sources,
@@ -277,6 +279,9 @@ pub struct SourceContent {
     pub published: Option<Arc<Published>>,
 }
 
+/// The annotation in which Helm names the release of an object.
+const HELM_RELEASE: &str = "meta.helm.sh/release-name";
+
 /// The last write of a ConfigMap or Secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SourceWrite {
@@ -284,6 +289,8 @@ pub struct SourceWrite {
     pub at: Timestamp,
     /// Who made it.
     pub writer: Writer,
+    /// A digest of the name of the Helm release that the source belongs to.
+    pub helm_release: Option<u64>,
 }
 
 /// Who has written a source, by the name of the field manager.
@@ -311,7 +318,18 @@ impl SourceWrite {
             (false, _) if manager.starts_with("argocd") => Writer::ArgoCd,
             (false, _) => Writer::Other,
         };
-        Some(Self { at, writer })
+        let release = object.annotations().get(HELM_RELEASE);
+        Some(Self {
+            at,
+            writer,
+            helm_release: release.map(|name| rank(HELM_RELEASE, name)),
+        })
+    }
+
+    /// Whether the source belongs to the Helm release with this name.
+    #[must_use]
+    pub fn is_of_release(self, name: &str) -> bool {
+        self.helm_release == Some(rank(HELM_RELEASE, name))
     }
 }
 

@@ -6,6 +6,8 @@ use jiff::Timestamp;
 use quorate_crds::{OutputKind, RestartStatus, WorkloadKind};
 use quorate_protection::Level;
 
+use super::Signal;
+
 /// The estimated memory that the workloads of one namespace may take.
 pub const TEMPLATE_BUDGET: usize = 4 << 20;
 
@@ -134,6 +136,8 @@ pub struct Marks {
     pub has_verdict: bool,
     /// Whether that verdict is a failure.
     pub has_failed: bool,
+    /// What its status tells Helm.
+    pub signal: Option<Signal>,
     /// Whether a controller owns it.
     pub has_controller: bool,
     /// Whether its template has a stamp, and it has `minReadySeconds`.

@@ -82,8 +82,32 @@ pub struct ShownVerdict {
     pub message: String,
     /// The digest of a Deployment's template, if deploy tools are to fail for it.
     pub failed_template: Option<String>,
-    /// Whether a change is under way, and nothing has failed.
-    pub is_pending: bool,
+    /// The status of the condition.
+    pub acceptance: Acceptance,
+}
+
+/// What has become of a change that the pods do not run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Acceptance {
+    /// It is under way, and nothing has failed.
+    Open,
+    /// It waits for something that a deploy tool must not wait for, such as the tool itself.
+    Deferred,
+    /// It has failed, or is held.
+    #[default]
+    Refused,
+}
+
+impl Acceptance {
+    /// The status of the condition, as the API writes it.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Open => "Unknown",
+            Self::Deferred => "True",
+            Self::Refused => "False",
+        }
+    }
 }
 
 impl ShownVerdict {

@@ -296,7 +296,7 @@ fn referring_items(config: &DistributedConfig, source: &SourceRef) -> String {
 /// The phase that summarizes the conditions; `None` while it is not known.
 pub(super) fn phase(conditions: &ConditionSet) -> Option<Phase> {
     Some(match conditions.reason {
-        Reason::Published => Phase::Published,
+        Reason::Published | Reason::RestartNeeded => Phase::Published,
         Reason::Pinned => Phase::Pinned,
         Reason::Suspended => Phase::Suspended,
         Reason::RolloutProgressing | Reason::RolloutStarved => Phase::Progressing,

@@ -1,6 +1,9 @@
 //! What resolving has found beside content and problems.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use jiff::Timestamp;
 use quorate_crds::{
@@ -44,6 +47,8 @@ pub struct Findings {
     pub upkeep: Option<RolloutState>,
     /// The last write of each source of the workload.
     pub writes: BTreeMap<Source, LastWrite>,
+    /// The sources of the Helm release that waits for the workload, if one does.
+    pub awaiting_release: Option<BTreeSet<Source>>,
     /// For each source that is an output, what a person must correct in its place.
     pub origins: BTreeMap<String, String>,
     /// The pod template that was judged.

@@ -36,7 +36,7 @@ const REASONS: [Reason; 6] = [
 ];
 
 /// How a change reaches an application.
-pub(super) const DELIVERY: &str = "give the config spec.restart or the pods a reload hook, or annotate them \
+const DELIVERY: &str = "give the config spec.restart or the pods a reload hook, or annotate them \
     with quorate.io/watches-files: \"true\" if they watch their files";
 
 /// The same for a container that neither a hook nor a watch can tell of a change.
@@ -54,7 +54,7 @@ pub(super) struct Troubles {
     /// The command that sends pods back to the published revision.
     retry: String,
     /// How changes can reach the containers that started on older content.
-    delivery: &'static str,
+    pub delivery: &'static str,
 }
 
 impl Troubles {
@@ -128,11 +128,7 @@ impl Troubles {
                     && health.outdated.is_empty()
                     && health.start.oldest_run >= Some(one.since)
             });
-        let is_out_of_reach = |pod: &Pod| {
-            let mut readers = pod.health.readers.iter().flat_map(|readers| &readers.all);
-            readers.any(|of| !of.sees_changes && pod.health.outdated.contains(&of.container))
-        };
-        let needs_restarts = inputs.pods.taking_part().any(is_out_of_reach);
+        let needs_restarts = (inputs.pods.taking_part()).any(|pod| pod.health.misses_a_change());
         Self {
             all,
             delivery: if needs_restarts {
@@ -220,7 +216,7 @@ pub(super) fn was_judged(rollout: &Rollout, head: &Head, inputs: &RolloutInputs)
 /// Says so if no pod could try a change, or if the pods have it and none is known to have read it.
 pub(super) fn untried(rollout: &Rollout, head: &Head, inputs: &RolloutInputs) -> Option<String> {
     if passed::had_no_pod(head) {
-        let text = "not tried, because no pod with a sidecar followed the config at that time";
+        let text = "not tried, because no pod could read it at that time";
         return Some(text.to_owned());
     }
     let is_judged =

@@ -30,6 +30,7 @@ mod unstarted;
 mod waiting;
 mod waves;
 mod withheld;
+mod without_effect;
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, MicroTime, Time};

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::{core::v1::ObjectReference, events::v1::Event};
 use quorate_crds::{
     DistributedConfig, FailedRelease, PodCounts, RestartState, RestartStatus, RolledBack,
-    WorkloadChange, WorkloadKind, WorkloadRef, head::Head,
+    WorkloadKind, WorkloadRef, WorkloadState, head::Head,
 };
 use quorate_resolve::workload::{Content, Source};
 
@@ -24,7 +24,7 @@ use crate::{
         facts::{RolloutInputs, Times, Traits, words::name_list},
         sources::Hold,
     },
-    observed::{LastWrite, ObservedWorkload, ShownVerdict, TemplateId},
+    observed::{Acceptance, LastWrite, ObservedWorkload, ShownVerdict, TemplateId},
 };
 
 /// The reason of a Deployment's verdict by which the chart's webhook selects its status.
@@ -185,17 +185,8 @@ pub fn workload_verdict(
     let is_corrected = !keeps_change_out && !findings.lacking.is_empty();
     let has_failure =
         failure.is_some() || failed_template.is_some() || (rollback.is_some() && !is_corrected);
-    if told.is_pending && !has_failure {
-        let subject = account.change.as_ref().map(WorkloadChange::subject);
-        return Some(ShownVerdict {
-            reason: Reason::RolloutProgressing.as_str().to_owned(),
-            message: truncated(
-                &format!("Quorate: {} has yet to pass its trial", subject?),
-                MAX_NOTE_BYTES,
-            ),
-            failed_template: None,
-            is_pending: true,
-        });
+    if !has_failure && !conditions.stalled {
+        return waiting_verdict(told, findings, inputs);
     }
     let reason = match () {
         () if failed_template.is_some() => RELEASE_FAILED,
@@ -204,7 +195,8 @@ pub fn workload_verdict(
             Reason::Pinned.as_str()
         }
         () if rollback.is_some() => Reason::RolledBack.as_str(),
-        () => conditions.stalled.then_some(conditions.reason.as_str())?,
+        () if conditions.reason == Reason::RestartBlocked => obstacle(findings, inputs),
+        () => conditions.reason.as_str(),
     };
     // The verdict stays on the workload while a later change or a second try is under way. The
     // conditions are then about that trial, so the message comes from the rollback or the failure.
@@ -218,8 +210,61 @@ pub fn workload_verdict(
         reason: reason.to_owned(),
         message: truncated(&format!("Quorate: {message}"), MAX_NOTE_BYTES),
         failed_template,
-        is_pending: false,
+        acceptance: Acceptance::Refused,
     })
+}
+
+/// What a workload shows of a change that has yet to reach its pods, while nothing has failed.
+fn waiting_verdict(
+    told: &Told,
+    findings: &Findings,
+    inputs: &RolloutInputs,
+) -> Option<ShownVerdict> {
+    let account = &told.account;
+    let change = account.change.as_ref()?;
+    let is_waiting = account.state == WorkloadState::Waiting && !change.sources.is_empty();
+    let has_hold = |hold| {
+        findings
+            .lacking
+            .iter()
+            .any(|of| of.hold.as_ref() == Some(hold))
+    };
+    let state = &inputs.workload.as_ref()?.state;
+    let keeps_old_pods = (state.is_paused || state.partition > 0) && told.conditions.reconciling;
+    let (reason, acceptance) = if told.is_pending {
+        (Reason::RolloutProgressing.as_str(), Acceptance::Open)
+    } else if is_waiting && has_hold(&Hold::PendingRelease) {
+        ("AwaitingDeploy", Acceptance::Deferred)
+    } else if is_waiting && keeps_old_pods {
+        (Reason::RolloutPaused.as_str(), Acceptance::Deferred)
+    } else {
+        return None;
+    };
+    let message = if is_waiting {
+        told.conditions.message.clone()
+    } else {
+        format!("{} has yet to pass its trial", change.subject())
+    };
+    Some(ShownVerdict {
+        reason: reason.to_owned(),
+        message: truncated(&format!("Quorate: {message}"), MAX_NOTE_BYTES),
+        failed_template: None,
+        acceptance,
+    })
+}
+
+/// Names what keeps a change from the pods, since `kubectl describe` shows only the reason.
+fn obstacle(findings: &Findings, inputs: &RolloutInputs) -> &'static str {
+    let of_hold = |lacking: &LackingSource| match lacking.hold.as_ref()? {
+        Hold::FailedRelease => Some("DeployFailed"),
+        Hold::RejectedBy(_) => Some("FailedElsewhere"),
+        Hold::NoWayBack => Some("NoWayBack"),
+        _ => None,
+    };
+    if inputs.is_aside() {
+        return "CopiesRefused";
+    }
+    (findings.lacking.iter().find_map(of_hold)).unwrap_or(Reason::RestartBlocked.as_str())
 }
 
 /// Counts the pods by the content that they have started on.

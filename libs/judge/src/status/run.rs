@@ -7,9 +7,12 @@ use quorate_crds::{DistributedConfig, head::Head};
 use quorate_resolve::Problems;
 
 use super::{
-    ConditionSet, Findings, conditions, nodes::with_nodes, refused_pods::with_refused_pods,
+    ConditionSet, Findings, conditions,
+    nodes::with_nodes,
+    refused_pods::with_refused_pods,
     with_differing_secrets, with_health, with_holds, with_leftovers, with_rejected_outputs,
     with_releases, with_restart, with_start_command, with_waiting_pods,
+    without_effect::{with_hidden_change, with_jobs},
 };
 use crate::{
     decide::{
@@ -60,6 +63,8 @@ impl RunState<'_> {
             all = with_releases(all, config, head, inputs);
             all = with_nodes(all, head, inputs);
             all = with_refused_pods(all, inputs);
+            all = with_jobs(all, head);
+            all = with_hidden_change(all, config, head, inputs);
         }
         all = with_rejected_outputs(all, config, self.delivery, snapshot.published());
         with_start_command(all, config, snapshot)

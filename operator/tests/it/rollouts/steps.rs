@@ -235,6 +235,7 @@ fn pinned_pods_do_not_skip_a_pause_step() {
         };
         let inputs = RolloutInputs {
             pods: PodTable {
+                whole_jobs: Vec::new(),
                 rows: vec![PodRow::new(pod, Runs::Fixed(content))],
             },
             restarts: RestartOutcome::Succeeded,

@@ -6,7 +6,9 @@
 use quorate_crds::head::Head;
 
 use crate::observed::{
-    ObservedWorkload, Part, Pod, TemplateVersion, health::PodTemplate, jobs::JobPod,
+    ObservedWorkload, Part, Pod, TemplateVersion,
+    health::PodTemplate,
+    jobs::{Job, JobPod},
 };
 
 /// What a pod runs.
@@ -136,6 +138,8 @@ impl PodRow {
 pub struct PodTable {
     /// The rows.
     pub rows: Vec<PodRow>,
+    /// The Jobs that read the config, while none has succeeded with its published change.
+    pub whole_jobs: Vec<Job>,
 }
 
 impl FromIterator<Pod> for PodTable {
@@ -144,6 +148,7 @@ impl FromIterator<Pod> for PodTable {
         let rows = pods.into_iter().map(|pod| PodRow::new(pod, Runs::Files));
         Self {
             rows: rows.collect(),
+            whole_jobs: Vec::new(),
         }
     }
 }

@@ -15,14 +15,15 @@
 //! newest again, and `guards` a release that its protected Deployment halts.
 //!
 //! Other pods start on a change too: see `restarts`, `turnover`, `jobs` and `newcomers`.
-//! `older_starts` records the pods that have missed their change. A protected workload needs none
-//! of this, since each of its pods has its own copies.
+//! `older_starts` records the pods that have missed their change, and `job_results` how Jobs fare
+//! with it. A protected workload needs none of this, since each of its pods has its own copies.
 
 mod aborts;
 mod change;
 mod content;
 mod guards;
 pub mod holds;
+pub mod job_results;
 mod jobs;
 mod newcomers;
 mod older_starts;
@@ -56,6 +57,7 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
     let outdated = unknown_specs::outdated_rollback(context, head);
     let has_nothing_to_record = head.rollout_state.health.releases.is_empty()
         && head.rollout_state.health.jobs.is_empty()
+        && head.rollout_state.health.job_results.is_none()
         && head.rollout_state.health.turnover.is_none()
         && inputs.pods.templates().next().is_none()
         && inputs.pods.jobs().next().is_none()
@@ -106,6 +108,7 @@ pub fn advance(context: &DecisionInput<'_>, head: &Head) -> Option<Action> {
         change,
     };
     jobs.update(&mut state.health);
+    state.health.job_results = job_results::next(head, inputs);
     if let Some(rollback) = outdated
         && state.rolled_back.as_ref() == Some(rollback)
     {

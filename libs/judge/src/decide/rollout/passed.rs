@@ -14,7 +14,7 @@ use crate::{
         pods::{self, Exposure, rejections},
         verdict::{archive::archived_as, good::good_revisions},
     },
-    observed::Log,
+    observed::{Log, health::PodHealth},
 };
 
 /// Whether anything judges a change before it counts as passed.
@@ -41,6 +41,13 @@ pub fn was_cut_short(head: &Head) -> bool {
 #[must_use]
 pub fn had_no_pod(head: &Head) -> bool {
     head.rollout_state.health.untried == Some(head.revision)
+}
+
+/// Whether a `subPath` has hidden the change from the canary pods, and would from any other pod.
+#[must_use]
+pub fn are_all_blind(inputs: &RolloutInputs) -> bool {
+    let pods = || inputs.pods.staying_followers().map(|pod| &pod.health);
+    pods().any(PodHealth::misses_a_change) && pods().all(|pod| pod.blind_readers().next().is_some())
 }
 
 /// Whether the steps have left the trial of the published revision to the time after them.
@@ -89,7 +96,10 @@ pub fn passes(spec: &DistributedConfigSpec, head: &Head, inputs: &RolloutInputs)
         let has_it = pod.health.origin.is_some()
             || report.map_or(!pod.health.has_sidecar, |report| !report.is_stale());
         let since = inputs.sight.shift_second(since, pod.health.listed_at);
-        has_it && pod.ready && pod.health.listed_at - since >= bake.cast_signed()
+        has_it
+            && !pod.health.misses_a_change()
+            && pod.ready
+            && pod.health.listed_at - since >= bake.cast_signed()
     };
     let mut pods = pods::readers(head, inputs);
     pods.extend(pods::started(head, inputs));

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use super::Hold;
 use crate::{
     decide::facts::Times,
-    observed::{SourceWrite, Writer},
+    observed::{Answer, Signal, SourceWrite, Writer},
 };
 
 /// A Helm release, or a Job that runs as a hook.
@@ -45,6 +45,8 @@ pub struct DeployTool {
     pub running_hook: Option<String>,
     /// Whether the config belongs to the Helm release, which then waits for the restart.
     pub wait_for_config: bool,
+    /// Whether Helm has applied the workload, and [waits for it](Self::awaits_workload).
+    pub has_reached_workload: bool,
 }
 
 /// The wait of one source.
@@ -80,6 +82,43 @@ impl DeployTool {
             .is_some_and(|release| moment.is_running(release))
     }
 
+    /// Whether Helm has applied the workload, and may be waiting for its status.
+    ///
+    /// Admission sets the `signal` when Helm applies an unchanged template. Any other write shows
+    /// in `applied_at`. The answer ends with the release, so that no later one meets it.
+    #[must_use]
+    pub fn awaits_workload(
+        &self,
+        signal: Option<Signal>,
+        applied_at: Option<Timestamp>,
+        moment: Moment,
+    ) -> bool {
+        let is_alive = |signal: &Signal| {
+            signal.answer == Answer::Wait
+                || moment.age(signal.since) < moment.times.pending_release()
+        };
+        let signal = signal.filter(is_alive);
+        let Some(release) = self.helm.last() else {
+            // Helm stores its releases elsewhere.
+            return signal.is_some();
+        };
+        let is_of_release =
+            |signal: Signal| signal.answer == Answer::Wait || signal.since >= release.began;
+        let is_signalled = release.stage == StepStage::Pending && signal.is_some_and(is_of_release);
+        is_signalled || (moment.is_running(release) && applied_at >= Some(release.began))
+    }
+
+    /// Whether the present revision of the release with this name answers for a source. A hook
+    /// counts only in the revision that has written it, since `helm rollback` restores none.
+    #[must_use]
+    pub fn answers_for(&self, write: SourceWrite, name: &str) -> bool {
+        match write.writer {
+            Writer::Helm => write.is_of_release(name),
+            Writer::HelmHook => self.helm.last().is_some_and(|last| last.began <= write.at),
+            Writer::ArgoCd | Writer::Other => false,
+        }
+    }
+
     /// Why the change of a source waits.
     #[must_use]
     pub fn hold(&self, write: SourceWrite, moment: Moment) -> Option<Hold> {
@@ -104,6 +143,10 @@ impl DeployTool {
                 Some(Hold::FailedRelease)
             }
             _ if !is_last || !moment.is_running(release) => None,
+            // Helm gets a moment to apply the other readers, so that all agree on who goes first.
+            _ if self.has_reached_workload => {
+                (moment.age(moment.seen_at) < Times::WATCH_LAG).then_some(Hold::PendingRelease)
+            }
             _ if self.wait_for_config => self.hold_for_hooks(write, moment),
             _ => (is_hook || !moment.has_unready_pod).then_some(Hold::PendingRelease),
         }

@@ -103,11 +103,8 @@ impl SharedChange<'_> {
 /// The other reader that risks least and shows most, unless `own` is that reader.
 fn better_than(own: &Peer, sharing: &[(&Peer, Outcome)]) -> Option<Reader> {
     let place = |peer: &Peer| (peer.risk == Risk::Outage, peer.is_blind, peer.risk);
-    // A workload may wait for Helm, and Helm waits for the configs.
-    let is_config = own.reader.kind.is_none();
-    let can_begin = |(peer, outcome): &&(&Peer, Outcome)| {
-        peer.can_try && *outcome == Outcome::Lacking && !(is_config && peer.awaits_tool)
-    };
+    let can_begin =
+        |(peer, outcome): &&(&Peer, Outcome)| peer.can_try_for(own) && *outcome == Outcome::Lacking;
     let able = sharing.iter().filter(can_begin);
     let best = able.map(|(peer, _)| (place(peer), &peer.reader)).min()?;
     (!own.can_try || best < (place(own), &own.reader)).then(|| best.1.clone())
@@ -127,7 +124,9 @@ fn turn_for_secret(own: &Peer, sharing: &[(&Peer, Outcome)]) -> Option<Hold> {
         _ if [peer.risk, own.risk].contains(&Risk::SurplusPod) => false,
         // Whoever goes first with a ConfigMap must not wait for those that follow.
         Outcome::Lacking => {
-            !peer.follows_another && peer.can_try && place(&peer.reader) < place(&own.reader)
+            !peer.follows_another
+                && peer.can_try_for(own)
+                && place(&peer.reader) < place(&own.reader)
         }
         Outcome::Baking => peer.is_starting,
         Outcome::Untried | Outcome::Passed | Outcome::Failed => false,

@@ -366,6 +366,10 @@ fn a_source_waits_for_the_release_that_wrote_it() {
         wait_for_config: true,
         ..hooks(all)
     };
+    let reached = || DeployTool {
+        has_reached_workload: true,
+        ..helm(&[(Pending, 99)])
+    };
     // Each source is written at second 100.
     #[rustfmt::skip]
     let cases = [
@@ -382,6 +386,8 @@ fn a_source_waits_for_the_release_that_wrote_it() {
         ("another chart wrote it after a failure", HelmHook, helm(&[(Failed, 50)]), 150, false, None),
         ("Helm waits for the config", HelmHook, with_config(&[(Done, 101)]), 150, false, None),
         ("but first for a migration", HelmHook, with_config(&[(Pending, 101)]), 150, false, Some(PendingRelease)),
+        ("Helm may still apply other readers", Helm, reached(), 101, false, Some(PendingRelease)),
+        ("Helm waits for the workload", Helm, reached(), 103, false, None),
         ("Argo CD may begin a hook", ArgoCd, hooks(&[]), 104, false, Some(PendingRelease)),
         ("it has begun none", ArgoCd, hooks(&[(Failed, 50)]), 105, false, None),
         ("its hook runs", ArgoCd, hooks(&[(Pending, 102)]), 500, false, Some(PendingRelease)),
@@ -397,10 +403,67 @@ fn a_source_waits_for_the_release_that_wrote_it() {
             now: time(now),
         };
         assert_eq!(
-            releases.hold(SourceWrite { at, writer }, moment),
+            releases.hold(
+                SourceWrite {
+                    at,
+                    writer,
+                    helm_release: None
+                },
+                moment
+            ),
             expected,
             "{case}"
         );
+    }
+}
+
+#[test]
+fn a_workload_answers_only_the_release_that_has_applied_it() {
+    use StepStage::{Done, Failed, Pending};
+
+    use crate::observed::{
+        Answer::{Fail, Wait},
+        Signal,
+    };
+    let time = |second| Timestamp::from_second(second).unwrap();
+    // The last release has begun at second 100.
+    #[rustfmt::skip]
+    let cases = [
+        ("a migration runs", Some(Pending), None, 50, 150, false),
+        ("admission has seen the workload", Some(Pending), Some((Wait, 99)), 50, 150, true),
+        ("its trial is long", Some(Pending), Some((Wait, 101)), 50, 9000, true),
+        ("it has a new template", Some(Pending), None, 100, 150, true),
+        ("it has failed, and Helm waits for others", Some(Pending), Some((Fail, 120)), 50, 150, true),
+        ("it has failed the release before", Some(Pending), Some((Fail, 98)), 50, 150, false),
+        ("Helm was killed", Some(Pending), Some((Fail, 120)), 101, 9000, false),
+        ("Helm has failed", Some(Failed), Some((Fail, 120)), 101, 150, false),
+        ("Helm has not waited", Some(Done), Some((Wait, 101)), 101, 150, false),
+        ("its releases are not visible", None, Some((Fail, 120)), 50, 150, true),
+        ("nor is their end", None, Some((Fail, 120)), 50, 9000, false),
+    ];
+    for (case, stage, signal, applied_at, now, expected) in cases {
+        let (began, now) = (time(100), time(now));
+        let step = stage.map(|stage| Step {
+            stage,
+            began,
+            changed: began,
+        });
+        let tool = DeployTool {
+            helm: step.into_iter().collect(),
+            ..DeployTool::default()
+        };
+        let signal = signal.map(|(answer, since)| Signal {
+            answer,
+            since: time(since),
+        });
+        let moment = Moment {
+            seen_at: now,
+            has_unready_pod: false,
+            times: Times::default(),
+            now,
+        };
+        let awaits = tool.awaits_workload(signal, Some(time(applied_at)), moment);
+        assert_eq!(awaits, expected, "{case}");
     }
 }
 

@@ -122,6 +122,7 @@ fn one_reader_goes_first_and_its_verdict_holds_the_others() {
         ("beside one with other keys", web(), MAP, 0, vec![reading(api(), "OTHER")], None),
         ("a config beside one that awaits Helm", alone(peer("Web", Lacking)), MAP, 0, vec![helm()], None),
         ("a workload beside it", web(), MAP, 0, vec![helm()], waits_for("api")),
+        ("one that Helm waits for beside it", with(web(), |peer| peer.is_awaited = true), MAP, 0, vec![helm()], None),
         ("during a trial", web(), MAP, 99, vec![peer("zoo", Baking)], waits_for("zoo")),
         ("after the longest wait", web(), MAP, 100, vec![peer("zoo", Baking)], None),
         ("after a pass", alone(web()), MAP, 0, vec![api(), peer("zoo", Passed)], None),

@@ -10,7 +10,7 @@ use crate::{
     decide::facts::{Traits, words::name_list},
     observed::peers::Reader,
     observed::{is_generated, target_of},
-    status::{health::DELIVERY, unstarted::way_to_start},
+    status::unstarted::way_to_start,
 };
 
 /// A gate that replaces the implied comparison of error rates, and never fails.
@@ -93,10 +93,13 @@ pub(super) enum Advice {
     MendHook,
     /// A step waits for a canary pod whose reload hook fails.
     MendHookOrPromote,
-    /// Containers have yet to read files on which another container has started.
-    Restart,
-    /// Containers have yet to read files on which no container has started.
-    RestartOne,
+    /// Containers have yet to read files on which another container has started. The text says how
+    /// later changes can reach them.
+    Restart(&'static str),
+    /// The same for files on which no container has started.
+    RestartOne(&'static str),
+    /// Jobs keep failing with the change.
+    MendJobs,
     /// A new pod cannot get its image.
     CheckImage,
     /// Pods fail a gate, or have yet to pass it.
@@ -323,9 +326,14 @@ impl Advice {
                  untried with {}",
                 terms.command("promote")
             ),
-            Self::Restart => format!("restart these pods now; for later changes, {DELIVERY}"),
-            Self::RestartOne => format!(
-                "restart one pod first, since the change is untried; for later changes, {DELIVERY}"
+            Self::Restart(how) => format!("restart these pods now; for later changes, {how}"),
+            Self::RestartOne(how) => format!(
+                "restart one pod first, since the change is untried; for later changes, {how}"
+            ),
+            Self::MendJobs => format!(
+                "read their logs, and correct {sources}; if the change is not the cause, run a Job \
+                 that succeeds, or {}",
+                terms.command("retry")
             ),
             Self::CheckImage => {
                 format!("check the image's name and its pull secret, or {way_back}")

@@ -49,6 +49,7 @@ use super::{
 use crate::{
     Reason,
     decide::facts::{RolloutInputs, Times},
+    observed::Answer,
 };
 
 /// The limit for a cause or a note, in bytes.
@@ -67,6 +68,8 @@ pub struct Told {
     pub recheck_after: Option<Duration>,
     /// Whether a workload has a change that goes on by itself, and has yet to pass.
     pub is_pending: bool,
+    /// What the Helm release that waits for a workload is told; `None` leaves Helm to its own view.
+    pub answer: Option<Answer>,
 }
 
 impl Told {
@@ -172,6 +175,7 @@ impl Builder<'_> {
             without_output,
             recheck_after: None,
             is_pending: false,
+            answer: None,
         }
     }
 

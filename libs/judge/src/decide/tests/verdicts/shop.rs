@@ -335,6 +335,7 @@ impl Shop {
         let mut inputs = RolloutInputs {
             protected: self.facts.clone(),
             pods: PodTable {
+                whole_jobs: Vec::new(),
                 rows: ordinals.zip(&self.pods).map(row).collect(),
             },
             workload: Some(Arc::new(self.workload.clone())),

@@ -265,6 +265,9 @@ fn of_published(
     reading: Option<&Reading>,
 ) -> Outcome {
     match (reading.map(|reading| reading.state), change.outcome) {
+        _ if facts.conditions.reason == Reason::RestartNeeded && change.from.is_some() => {
+            Outcome::Untried
+        }
         (Some(State::Failing), _) => Outcome::Failed,
         (Some(_), _) if facts.conditions.reason == Reason::OutputRejected => Outcome::Failed,
         _ if change.from.is_none() && change.outcome != Outcome::Failed => change.outcome,

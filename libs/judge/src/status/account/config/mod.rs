@@ -338,7 +338,7 @@ impl Facts<'_> {
     fn why_untried(&self, head: &Head) -> String {
         let rollout = rollout_of(&self.config.spec);
         let reason = if passed::had_no_pod(head) {
-            "no pod with a sidecar followed the config at that time"
+            "no pod could read it at that time"
         } else if !passed::has_trial(&rollout) {
             "the strategy Immediate gives each change to all pods at once"
         } else if self.inputs.defaults.was_immediate(head.revision) {
@@ -477,7 +477,10 @@ fn actions(facts: &Facts<'_>, reading: &Reading) -> Vec<WorkloadAction> {
         .independence()
         .is_some_and(Independence::has_rejected_edit);
     let can_retry = reading.about == About::Rejected
-        || reading.advice == Some(Advice::CorrectOrRetry)
+        || matches!(
+            reading.advice,
+            Some(Advice::CorrectOrRetry | Advice::MendJobs)
+        )
         || (is_tried && facts.progress.is_some_and(|of| of.awaited_reader.is_some()));
     let can_undo = matches!(reading.about, About::Current | About::Pods)
         && good::before_last_change(head, &facts.snapshot.log).is_some();

@@ -92,7 +92,8 @@ pub(super) fn read(
             };
             tried(State::Trying, "", advice)
         }
-        Reason::Published | Reason::Pinned | Reason::Suspended => {
+        Reason::JobsFailing => failing(About::Current, Advice::MendJobs),
+        Reason::Published | Reason::Pinned | Reason::Suspended | Reason::RestartNeeded => {
             match (withheld(facts, pin), pods.unwell()) {
                 (Some(withheld), _) if !pods.fail_with_change() => pods.add_to(withheld),
                 (_, Some(unwell)) => unwell,
@@ -193,8 +194,10 @@ impl Pods<'_> {
         let (about, advice) = match reason {
             Reason::FellBack => (About::Current, Advice::CorrectOrRetry),
             Reason::ReloadFailing => (About::Current, Advice::MendHook),
-            Reason::RestartNeeded if self.troubles.has_started => (About::Current, Advice::Restart),
-            Reason::RestartNeeded => (About::Current, Advice::RestartOne),
+            Reason::RestartNeeded if self.troubles.has_started => {
+                (About::Current, Advice::Restart(self.troubles.delivery))
+            }
+            Reason::RestartNeeded => (About::Current, Advice::RestartOne(self.troubles.delivery)),
             _ if self.fail_with_change() && has_way_back => (About::Current, Advice::Undo),
             _ => (About::Pods, self.inspection()),
         };

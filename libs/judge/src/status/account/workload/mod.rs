@@ -4,6 +4,7 @@
 //! modules describe the pods, the release and the configs that its sidecars read.
 
 mod changes;
+mod helm;
 mod lost_node;
 mod missing_copies;
 mod notes;
@@ -136,17 +137,24 @@ impl Facts<'_> {
         let has_later_change = (self.lacking()).any(|of| of.hold != Some(Hold::Rejected));
         let told = builder.finish_with_pods(account, Some(self.head), &self.wait(&reading));
         let is_change = subject.is_some_and(|change| change.outcome != ChangeOutcome::First);
+        let told = told.with_stall(&self.config.spec, has_later_change);
         Told {
             is_pending: is_change && self.goes_on_by_itself(&reading),
-            ..told.with_stall(&self.config.spec, has_later_change)
+            answer: helm::answer(self, &reading, subject, &told.conditions),
+            ..told
         }
+    }
+
+    /// Whether the workload replaces its pods without anybody's help.
+    fn replaces_pods(&self) -> bool {
+        let state = &self.workload.state;
+        let has_pod_to_replace =
+            usize::try_from(state.partition).is_ok_and(|kept| kept < state.desired);
+        has_pod_to_replace && !state.is_paused && !self.config.spec.suspend
     }
 
     /// Whether the change that the state is about reaches its verdict without anybody's help.
     fn goes_on_by_itself(&self, reading: &Reading) -> bool {
-        let (state, spec) = (&self.workload.state, &self.config.spec);
-        let has_pod_to_replace =
-            usize::try_from(state.partition).is_ok_and(|kept| kept < state.desired);
         // Helm may be waiting for this workload, while the change waits for the end of its release.
         let waits_for_helm = self.lacking().any(|lacking| {
             let tool = self
@@ -157,7 +165,8 @@ impl Facts<'_> {
             lacking.hold == Some(Hold::PendingRelease)
                 && matches!(tool, Some(Tool::Helm | Tool::Flux))
         });
-        let is_stopped = state.is_paused || spec.suspend || !has_pod_to_replace || waits_for_helm;
+        let is_stopped =
+            !self.replaces_pods() || (waits_for_helm && self.findings.awaiting_release.is_none());
         let awaits_restart =
             (self.restart).is_some_and(|restart| restart.state == RestartState::Pending);
         let is_open = match reading.state {

@@ -7,7 +7,7 @@ use quorate_crds::{
     Account, ChangeOutcome, ChangedSource, WorkloadChange, WorkloadState, names::CRON_JOB_RECIPE,
 };
 
-use super::{Facts, missing_copies, plain_pods, pods, state};
+use super::{Facts, helm, missing_copies, plain_pods, pods, state};
 use crate::{
     decide::facts::{PodRow, words::name_list},
     status::{
@@ -62,6 +62,7 @@ pub(super) fn of(
         refused_pods::note(facts.config, facts.inputs, reading),
         facts.findings.failure_elsewhere.clone(),
         without_rotated_secrets(facts),
+        helm::missed_rollback(facts, reading),
         is_unattended_safe.then(|| {
             "the rollout stays halted, and a lost old pod is replaced by one of the old version"
                 .into()
