@@ -14,6 +14,9 @@ use super::{Source, origin};
 const HASH_ALPHABET: &str = "0123456789abcdefghkmt";
 const SHORTEST_HASH: usize = 6;
 
+/// The length from which letters alone are taken for a hexadecimal hash. `facade` is a word.
+const SHORTEST_HASH_OF_LETTERS: usize = 8;
+
 /// Pairs each new source with the former one whose place it takes, if there is one. Between equally
 /// like names, a required source comes first.
 pub(super) fn predecessors<'a>(
@@ -94,25 +97,43 @@ pub fn aligned<'a>(spec: &DistributedConfigSpec, old: &'a Bundle, new: &Bundle) 
 /// A name without the hash that a generator has appended.
 #[must_use]
 pub fn without_hash(name: &str) -> &str {
-    let is_hash =
-        |end: &str| end.len() >= SHORTEST_HASH && end.chars().all(|c| HASH_ALPHABET.contains(c));
     match name.rsplit_once('-') {
         Some((stem, end)) if is_hash(end) => stem,
         _ => name,
     }
 }
 
-/// The file of a revision that a rule's path means, if the path has another hash or none.
+/// Whether the end of a name is a hash, and no word such as `memcached`. Kustomize's hashes have no
+/// vowels.
+fn is_hash(end: &str) -> bool {
+    let is_word = end.contains(['a', 'e']) && !end.contains(|c: char| c.is_ascii_digit());
+    let is_hexadecimal =
+        end.len() >= SHORTEST_HASH_OF_LETTERS && end.chars().all(|c| c.is_ascii_hexdigit());
+    end.len() >= SHORTEST_HASH
+        && end.chars().all(|c| HASH_ALPHABET.contains(c))
+        && (is_hexadecimal || !is_word)
+}
+
+/// The file of a revision that a rule's path means, if the path has another hash or none. The end
+/// of the path's name counts as a hash only if no source has that whole name before its own hash.
 pub(super) fn meant(path: &str, bundle: &Bundle) -> Option<String> {
     let (named, key) = origin(path)?;
     let sources = sources_of(&bundle.files);
-    let is_meant = |source: &&Source| {
-        let stem = without_hash(&source.name);
-        source.is_secret == named.is_secret
-            && [&named.name, without_hash(&named.name)].contains(&stem)
+    if sources.contains(&named) {
+        return None;
+    }
+    let with_stem = |stem: &str| -> Vec<&Source> {
+        let has_it = |source: &&Source| {
+            source.is_secret == named.is_secret && without_hash(&source.name) == stem
+        };
+        sources.iter().filter(has_it).collect()
     };
-    match sources.iter().filter(is_meant).collect::<Vec<_>>()[..] {
-        [only] if !sources.contains(&named) => Some(path_of(only, key)),
+    let mut found = with_stem(&named.name);
+    if found.is_empty() {
+        found = with_stem(without_hash(&named.name));
+    }
+    match found[..] {
+        [only] => Some(path_of(only, key)),
         _ => None,
     }
 }

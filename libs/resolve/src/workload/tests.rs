@@ -398,6 +398,27 @@ fn rules_follow_a_source_to_each_hashed_name() {
 }
 
 #[test]
+fn a_rule_finds_the_source_whose_name_it_has_without_the_hash() {
+    let meant = |named: &str, names: [&str; 2]| {
+        let names = names.map(|name| format!("configmap/{name}"));
+        let files = files_of(&[(&names[0], "{}"), (&names[1], "{}")]);
+        identity::meant(&format!("configmap/{named}/app.json"), &files)
+    };
+    let file = |name: &str| Some(format!("configmap/{name}/app.json"));
+    let shop = "shop-7tk2gm9b4f";
+    for word in ["memcached", "facade", "202401", "redis"] {
+        let (stem, hashed) = (format!("shop-{word}"), format!("shop-{word}-5c8hd6ft2k"));
+        assert_eq!(meant(&stem, [shop, &hashed]), file(&hashed));
+        assert_eq!(meant("shop", [shop, &hashed]), file(shop));
+    }
+    assert_eq!(meant("shop", [shop, "shop-memcached"]), file(shop));
+    assert_eq!(meant("shop-memcached", [shop, "db"]), None);
+    for hashed in ["shop-bcdfghkmtb", "shop-0a1b2c", "shop-deadbeef"] {
+        assert_eq!(meant("shop", [hashed, "db"]), file(hashed));
+    }
+}
+
+#[test]
 fn a_sealed_secret_is_copied_but_not_for_pods_that_read_it_directly() {
     let all = [
         ("secret/owned", keys(&[("a", "1")])),
