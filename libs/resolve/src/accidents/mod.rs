@@ -73,7 +73,11 @@ pub fn find(
             return Some(accident(true, reason));
         }
         if facts.is_blank {
-            return Some(accident(false, "it had content, and is empty now".into()));
+            let was_document = !facts.is_secret && is_copied_document(spec, path, before);
+            return Some(accident(
+                was_document,
+                "it had content, and is empty now".into(),
+            ));
         }
         if before
             .pem
@@ -90,6 +94,17 @@ pub fn find(
         })
     };
     new.files.iter().filter_map(of_file).collect()
+}
+
+/// Whether a file is a copy of YAML or TOML that was in order. Both parse when they are empty, as a
+/// failed `envsubst` leaves them, and their reader then starts on its defaults.
+fn is_copied_document(spec: &DistributedConfigSpec, path: &str, facts: &Facts) -> bool {
+    let is_rendered = |file: &File| file.path == path && file.config_map_key_ref.is_none();
+    matches!(
+        Syntax::of_extension(path),
+        Some(Syntax::Yaml | Syntax::Toml)
+    ) && !matches!(facts.form, Form::Malformed(_))
+        && !spec.files.iter().any(is_rendered)
 }
 
 fn broken_syntax(path: &str, old: &Facts, new: &Facts) -> Option<String> {

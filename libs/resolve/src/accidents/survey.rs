@@ -32,6 +32,7 @@ pub(super) struct Facts {
     pub digest: [u8; 32],
     pub size: usize,
     pub is_blank: bool,
+    pub is_secret: bool,
     pub form: Form,
     pub pem: Option<Box<Pem>>,
 }
@@ -72,11 +73,14 @@ impl Survey {
             let digest = Sha256::digest(&file.bytes).into();
             let known = earlier.and_then(|earlier| earlier.files.get(path));
             let facts = match known {
-                Some(known) if known.digest == digest => known.clone(),
+                Some(known) if known.digest == digest && known.is_secret == file.secret => {
+                    known.clone()
+                }
                 _ => Facts {
                     digest,
                     size: file.bytes.len(),
-                    is_blank: file.bytes.trim_ascii().is_empty(),
+                    is_blank: is_blank(&file.bytes),
+                    is_secret: file.secret,
                     form: form(path, &file.bytes),
                     pem: Pem::read(&file.bytes).map(Box::new),
                 },
@@ -175,6 +179,11 @@ impl Survey {
             (is_leaf || own.is_some()).then_some((first, None))
         })
     }
+}
+
+fn is_blank(bytes: &[u8]) -> bool {
+    let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    text.trim_ascii().is_empty()
 }
 
 /// The usual path of a certificate's key: `tls.key` for `tls.crt`.

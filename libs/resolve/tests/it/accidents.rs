@@ -100,7 +100,12 @@ fn a_file_that_parsed_must_still_parse() {
         ("a.yaml", "a: 1", "a: 1\n---\na: !Ref b\na: 3", ""),
         ("a.yaml", "a: %{x}", "a: %{y}", ""),
         ("a.yaml", "", "a: %{y}", ""),
-        ("a.yaml", "a: 1", " \n", "slight empty now"),
+        ("a.yaml", "a: 1", " \n", "grave empty now"),
+        ("a.yml", "a: 1", "\u{feff}\r\n", "grave empty now"),
+        ("a.toml", "a = 1", "", "grave empty now"),
+        ("a.yaml", "a: 1", "# nothing", ""),
+        ("a.yaml", "a: [", "", "slight empty now"),
+        ("a.conf", "a 1", "", "slight empty now"),
         ("a.yaml", &long, "- a", "slight shrunk"),
         ("a.yaml", &long, &longer, "slight grown"),
         ("a.yaml", &long, &long[100..], ""),
@@ -255,4 +260,33 @@ fn each_document_of_a_file_is_validated() {
         failed,
         &["line 4", "duplicate key"],
     );
+}
+
+#[test]
+fn an_emptied_document_is_held_only_if_it_is_copied_from_a_config_map() {
+    let verdict = |file: &str, rest: &str| {
+        let spec = format!(
+            "{{layers: [{{name: m, configMapRef: {{name: m}}, keys: Literal}}], {file}, {rest}}}"
+        );
+        let sources = |text: &str| {
+            let keys = [("a.yaml", text.as_bytes())];
+            TestSources::default().map("m", &keys).secret("m", &keys)
+        };
+        let [old, new] =
+            ["a: 1", ""].map(|text| Survey::of(&sources(text).resolve(&spec).unwrap(), None));
+        let found = find(&config(&spec).spec, [&old, &new], now());
+        let verdict = Verdict::of(&config(&spec), &sources("").0, &found, true);
+        (verdict.denials.len(), verdict.warnings.len())
+    };
+    let whole = "files: [], filesFrom: [{configMapRef: {name: m}}]";
+    assert_eq!(verdict(whole, ""), (1, 0));
+    let single = "files: [{path: a.yaml, configMapKeyRef: {name: m, key: a.yaml}}]";
+    assert_eq!(verdict(single, ""), (1, 0));
+    assert_eq!(verdict(whole, "validation: {accidents: Warn}"), (0, 1));
+    assert_eq!(
+        verdict("files: [], filesFrom: [{secretRef: {name: m}}]", ""),
+        (0, 1)
+    );
+    let template = r#"files: [{path: a.yaml, template: '{{ self["a.yaml"] }}'}]"#;
+    assert_eq!(verdict(template, ""), (0, 0));
 }
