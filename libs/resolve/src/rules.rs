@@ -118,16 +118,41 @@ fn evaluate(rule: &str, context: &Context<'_, '_>) -> Result<(), RuleError> {
     }
 }
 
-/// Describes why an evaluation stopped. Most errors quote operands, which may come from a Secret.
+/// Describes why an evaluation stopped. The evaluator's own texts dump the operands, which may come
+/// from a Secret, so only their types are named.
 fn failure(error: &ExecutionError, secret: bool) -> String {
+    use ExecutionError as Error;
+    let convert = "convert one of them, as by int() or string()";
     match error {
-        ExecutionError::NoSuchOverload(_) | ExecutionError::UndeclaredReference(_) => {
-            error.to_string()
+        Error::ValuesNotComparable(left, right) => format!(
+            "it compares the types {} and {}; {convert}",
+            left.type_of(),
+            right.type_of()
+        ),
+        Error::UnsupportedBinaryOperator(operator, left, right) => format!(
+            "the operator {operator} does not take the types {} and {}; {convert}",
+            left.type_of(),
+            right.type_of()
+        ),
+        Error::UnsupportedTargetType { target } | Error::NotSupportedAsMethod { target, .. } => {
+            format!("a function does not take the type {}", target.type_of())
         }
-        error if !secret => error.to_string(),
-        ExecutionError::NoSuchKey(_) => "no such key".to_owned(),
-        _ => "it cannot be evaluated; details are withheld because the value holds a Secret's"
-            .to_owned(),
+        Error::UnsupportedKeyType(key) | Error::UnsupportedIndex(key, _) => {
+            format!("the type {} is no key or index there", key.type_of())
+        }
+        Error::DivisionByZero(_) | Error::RemainderByZero(_) => "it divides by zero".to_owned(),
+        Error::Overflow(operator, ..) => format!("the result of {operator} is out of range"),
+        Error::IndexOutOfBounds(_) => {
+            "an index is beyond the end of its list; check size() first".to_owned()
+        }
+        Error::DuplicateKey(_) => "it builds a map that has a key twice".to_owned(),
+        Error::NoSuchOverload(_) | Error::UndeclaredReference(_) => error.to_string(),
+        Error::NoSuchKey(_) if secret => "no such key".to_owned(),
+        _ if secret => {
+            "it cannot be evaluated; details are withheld because the value holds a Secret's"
+                .to_owned()
+        }
+        _ => error.to_string(),
     }
 }
 

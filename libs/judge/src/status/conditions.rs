@@ -133,7 +133,8 @@ fn blocked(reason: &BlockReason) -> ConditionSet {
             Reason::PinnedRevisionGone,
             format!(
                 "spec.pin.revision: revision {revision} is not in the history or is damaged; \
-                 available are {available:?}"
+                 the history has {}",
+                revision_list(available)
             ),
         ),
         BlockReason::NameTaken {
@@ -166,6 +167,15 @@ fn blocked(reason: &BlockReason) -> ConditionSet {
              for its garbage collection"
                 .into(),
         ),
+    }
+}
+
+fn revision_list(revisions: &[i64]) -> String {
+    let numbers: Vec<_> = revisions.iter().map(ToString::to_string).collect();
+    if numbers.is_empty() {
+        "no revision".to_owned()
+    } else {
+        numbers.join(", ")
     }
 }
 
