@@ -7,7 +7,11 @@ spec:
   - {name: base, inline: {db: {host: db.shop}}}
   files:
   - {path: app.env}
-  access: {serviceAccounts: [default]}
+  access: {serviceAccounts: [shop]}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: shop}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -20,6 +24,7 @@ spec:
       labels: {app: shop}
       annotations: {quorate.io/config: shop}
     spec:
+      serviceAccountName: shop
       terminationGracePeriodSeconds: 1
       containers:
       - name: app

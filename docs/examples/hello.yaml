@@ -10,8 +10,12 @@ spec:
   - {name: own, configMapRef: {name: hello, optional: true}}
   files:
   - path: app.yaml                        # or .json, .toml, .properties, .env, or a template
-  access: {serviceAccounts: [default]}    # whose pods may read it
+  access: {serviceAccounts: [hello]}      # whose pods may read it
   rollout: {stepBakeTime: 15s}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: hello}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -26,6 +30,7 @@ spec:
       labels: {app: hello}
       annotations: {quorate.io/config: hello, quorate.io/watches-files: "true"}
     spec:
+      serviceAccountName: hello
       terminationGracePeriodSeconds: 1
       containers:
       - name: app

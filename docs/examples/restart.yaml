@@ -10,12 +10,16 @@ spec:
   files:
   - path: app.yaml
   - path: app.env
-  access: {serviceAccounts: [default]}
+  access: {serviceAccounts: [web]}
   selector: {matchLabels: {app: web}}
   outputs:
   - {kind: ConfigMap, name: web-env, variablesFrom: app.env}
   restart: {settleTime: 1s}
   revisionHistoryLimit: 1                 # and those that ReplicaSets pin
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: web}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -29,6 +33,7 @@ spec:
       labels: {app: web}
       annotations: {quorate.io/config: web}
     spec:
+      serviceAccountName: web
       terminationGracePeriodSeconds: 1
       containers:
       - name: app

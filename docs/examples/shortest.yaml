@@ -10,7 +10,11 @@ kind: DistributedConfig
 metadata: {name: greeter}
 spec:
   filesFrom: [{configMapRef: {name: greeter}}]  # each key becomes a file
-  access: {serviceAccounts: [default]}          # whose pods may read it
+  access: {serviceAccounts: [greeter]}          # whose pods may read it
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: greeter}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -25,6 +29,7 @@ spec:
         quorate.io/config: greeter        # the files appear in /etc/quorate/greeter
         quorate.io/watches-files: "true"  # the application notices a new file by itself
     spec:
+      serviceAccountName: greeter
       terminationGracePeriodSeconds: 1
       containers:
       - name: app

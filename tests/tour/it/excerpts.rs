@@ -1,6 +1,8 @@
 //! What the README and the tutorial quote is the same as in its source.
 
-use quorate_harness::pages::section;
+use std::{fs, path::Path};
+
+use quorate_harness::{cluster::root, pages::section};
 
 use crate::site::page;
 
@@ -19,6 +21,52 @@ fn shown_code_is_that_of_the_examples() {
         for block in shown {
             assert!(source.contains(block), "{example} lacks\n{block}");
         }
+    }
+}
+
+/// Whether a text lists the account `default` under `serviceAccounts`, in any style of YAML or JSON.
+fn admits_the_default_account(text: &str) -> bool {
+    text.split("serviceAccounts").skip(1).any(|rest| {
+        let Some(rest) = rest.trim_start_matches('"').strip_prefix(':') else {
+            return false;
+        };
+        let items: Vec<_> = if let Some(flow) = rest.trim_start().strip_prefix('[') {
+            flow.split(']').next().unwrap().split(',').collect()
+        } else {
+            let lines = rest.lines().skip(1);
+            lines
+                .map_while(|line| line.trim().strip_prefix("- "))
+                .collect()
+        };
+        let mut names = items
+            .iter()
+            .filter_map(|item| item.split_whitespace().next());
+        names.any(|name| name.trim_matches(['"', '\'']) == "default")
+    })
+}
+
+fn files_that_admit_it(path: &Path) -> Vec<String> {
+    if let Ok(folder) = fs::read_dir(path) {
+        let inside = folder.map(|entry| files_that_admit_it(&entry.unwrap().path()));
+        return inside.flatten().collect();
+    }
+    let text = String::from_utf8_lossy(&fs::read(path).unwrap()).into_owned();
+    Vec::from_iter(admits_the_default_account(&text).then(|| path.display().to_string()))
+}
+
+/// Every pod that names no account has that one, and would get a Secret that is added later.
+#[test]
+fn no_example_gives_the_default_account_access() {
+    for (text, expected) in [
+        ("access: {serviceAccounts: [web, default]}", true),
+        ("serviceAccounts:\n  - web\n  - 'default' # all", true),
+        (r#"{"serviceAccounts": ["default"]}"#, true),
+        ("serviceAccounts: [web] # not default", false),
+    ] {
+        assert_eq!(admits_the_default_account(text), expected, "{text}");
+    }
+    for place in ["README.md", "docs", "charts", "gitops"] {
+        assert_eq!(files_that_admit_it(&root().join(place)), [""; 0]);
     }
 }
 

@@ -98,11 +98,13 @@ async fn five_changes_arrive_and_a_crash_stops_at_its_canary() {
 
     let (shell, example) = (open("node-hello"), site::page("docs/examples/hello.yaml"));
     let (config, _) = example.split_once("---\n").unwrap();
-    let start = format!("kubectl create configmap hello\nkubectl apply -f - <<'END'\n{config}END");
+    let start = format!(
+        "kubectl create configmap hello\nkubectl create serviceaccount hello\nkubectl apply -f - <<'END'\n{config}END"
+    );
     says(&shell, &start, &[]);
     let hello = Service {
         name: "hello",
-        account: "default",
+        account: "hello",
         file: "app.yaml",
         key: "greeting",
     };

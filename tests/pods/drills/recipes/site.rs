@@ -129,6 +129,9 @@ impl<'a> Site<'a> {
                 .merge(&path, &json!({"metadata": {"labels": labels}}))?;
         }
         self.way.adapt(&self.name, &mut deployment);
+        let accounts = format!("/api/v1/namespaces/{}/serviceaccounts", self.namespace);
+        let account = json!({"metadata": {"name": self.name}});
+        self.cluster.create(&accounts, &account.to_string())?;
         self.cluster
             .create(&self.path(&config_map), &config_map.to_string())?;
         if self.way == Way::Quorate {
@@ -171,8 +174,10 @@ impl<'a> Site<'a> {
             let text = json!(fs::read_to_string(self.folder.join(file))?);
             manifest = manifest.replace(variable, &text.to_string());
         }
-        let objects = manifest.split("---\n").map(serde_yaml::from_str);
-        objects
+        let documents = manifest.split("---\n");
+        documents
+            .filter(|document| !document.contains("\nkind: ServiceAccount\n"))
+            .map(serde_yaml::from_str)
             .collect::<Result<Vec<_>, _>>()?
             .try_into()
             .ok()
