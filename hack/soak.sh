@@ -44,7 +44,7 @@ soak "$seed" quorate-tests viper_sees_each_change gunicorn_keeps_a_request
 soak DRILLS='pgbouncer: invalid value | Quorate,pgbouncer: good change' quorate-tests drills::recipes
 soak "$seed" quorate-twins more_scenarios
 target/debug/simulator --from 60 --seeds 120 || failed+=("make simulate FROM=60 SEEDS=120")
-soak "$seed" quorate-tests skew::defaults:: skew::merge_rules::
+soak "$seed" quorate-tests skew::defaults:: skew::merge_rules:: protection::upgrade::
 REPLAYS=all tests/compat/run.sh target/suite/messages.json || failed+=("make compat REPLAYS=all")
 [ "${1:-}" != nightly ] || finish
 

@@ -37,9 +37,10 @@ pub enum Variables {
     Keep,
 }
 
-/// Auto: a string becomes a number or a boolean if it overrides one, or if the schema asks for one.
-/// Keep: strings stay. By default, the strings of a source without types are converted, and other
-/// text over a boolean is refused.
+/// Auto: a string becomes a number, a boolean or a list if it overrides one, or a number or boolean
+/// if the schema asks for one. Keep: strings stay. By default, the strings of a source without
+/// types are converted, true and false even without an earlier value, and other text over a boolean
+/// or a list is refused.
 #[derive(JsonSchema, Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Types {
     /// Strings are converted.

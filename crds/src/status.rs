@@ -92,6 +92,12 @@ pub struct DistributedConfigStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub denied: Option<String>,
 
+    /// The sources whose changes are invalid or held. After an upgrade, such a change stays away
+    /// until its source is written again or it is allowed, even if the new version accepts it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
+    pub refused_sources: Vec<RefusedSource>,
+
     /// The sources with changes that are not published, and not on their way either.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
@@ -226,6 +232,19 @@ pub struct GateStatus {
     /// What deserves a look, although the check has passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
+}
+
+/// A source whose change is invalid or held.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RefusedSource {
+    /// Its kind, namespace and name. A config with a sidecar stands for its whole edit here.
+    pub source: String,
+    /// A digest of the version that was refused, and of the rules for it.
+    pub version: String,
+    /// The version of Quorate that has refused it. It is absent if only an earlier version has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
 }
 
 /// A certificate that pods have.

@@ -16,8 +16,9 @@ mod rights;
 mod sets;
 mod shared_edits;
 mod sources;
+mod upgrade;
 
-use std::{fs, process::Command, sync::Arc};
+use std::{fs, path::Path, process::Command, sync::Arc};
 
 use quorate_crds::names::{ACCEPTED_CONDITION, COPIES, PROTECT, STAMP};
 use quorate_harness::{
@@ -67,8 +68,12 @@ async fn fixture_alone() -> OwnedRwLockWriteGuard<Fixture> {
 }
 
 async fn install() -> Fixture {
+    install_from(&chart()).await
+}
+
+async fn install_from(chart: &Path) -> Fixture {
     let cluster = Cluster::start_with_controllers().await.unwrap();
-    let (chart, port) = (chart().display().to_string(), ports::reserve(1).unwrap()[0]);
+    let (chart, port) = (chart.display().to_string(), ports::reserve(1).unwrap()[0]);
     let values = format!(
         "--set=outputs.enabled=true,volumeRefresh.enabled=true,injection.webhook.port={port},\
          policies.replicaIdentity.exemptUsers[0]=admin"
@@ -84,19 +89,8 @@ async fn install() -> Fixture {
         &values,
     ])
     .unwrap();
-    // The operator is a process here, and a DaemonSet needs a node.
-    let local = json!({"spec": {"type": "ExternalName", "externalName": "127.0.0.1"}}).to_string();
-    cluster
-        .kubectl(&[
-            "-n",
-            SYSTEM,
-            "patch",
-            "service",
-            "quorate-webhook",
-            "-p",
-            &local,
-        ])
-        .unwrap();
+    reach_the_process(&cluster);
+    // A DaemonSet needs a node.
     cluster
         .create("/api/v1/nodes", "metadata: {name: node}")
         .unwrap();
@@ -106,8 +100,21 @@ async fn install() -> Fixture {
     }
 }
 
+/// Leads the webhook's calls to the operator, which is a process here.
+fn reach_the_process(cluster: &Cluster) {
+    let local = json!({"spec": {"type": "ExternalName", "externalName": "127.0.0.1"}}).to_string();
+    let patch = ["patch", "service", "quorate-webhook", "-p", &local];
+    cluster
+        .kubectl(&[&["-n", SYSTEM][..], &patch].concat())
+        .unwrap();
+}
+
 /// Starts the operator as the chart does, and waits until the API server calls it.
 async fn start_operator(cluster: &Cluster) -> Program {
+    start_program(cluster, &programs::path_of("quorate-operator").unwrap()).await
+}
+
+async fn start_program(cluster: &Cluster, program: &Path) -> Program {
     let deployment = cluster.get("deployment", SYSTEM, "quorate-operator");
     let container = &deployment["spec"]["template"]["spec"]["containers"][0];
     let listen = format!(
@@ -127,7 +134,7 @@ async fn start_operator(cluster: &Cluster) -> Program {
         .kubeconfig_of("quorate-system:quorate-operator")
         .unwrap();
     let log = cluster.folder().join("operator.log");
-    let operator = programs::operator(&kubeconfig, &arguments, &log)
+    let operator = programs::start(program, &kubeconfig, &arguments, &log)
         .await
         .unwrap();
     operator.ready().await.unwrap();

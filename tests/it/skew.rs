@@ -3,7 +3,7 @@
 
 mod compression;
 mod defaults;
-mod helm_upgrade;
+pub mod helm_upgrade;
 mod merge_rules;
 
 use std::{
@@ -27,6 +27,9 @@ use quorate_harness::{
     wait::wait_for,
 };
 use serde_json::json;
+
+pub const RELEASE_0_5: &str = "a42cdbb0514f0498430ef9eeee5015b32857ee3c";
+pub const RELEASE_0_6: &str = "8fcfd9ccf35a40c8b73cefc3f6a279bee54b39b6";
 
 const IMMEDIATE: &str = "rollout: {strategy: Immediate}";
 
@@ -60,7 +63,10 @@ fn old_build() -> Option<PathBuf> {
 
 /// The same for 0.5.0, whose merge rules and defaults still hold for what it has stored.
 fn build_with_old_rules() -> Option<PathBuf> {
-    let commit = "a42cdbb0514f0498430ef9eeee5015b32857ee3c";
+    build_of(RELEASE_0_5)
+}
+
+pub fn build_of(commit: &str) -> Option<PathBuf> {
     built_by(Command::new(root().join("hack/skew.sh")).env("SKEW_BASE", commit))
 }
 

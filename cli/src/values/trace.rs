@@ -12,6 +12,7 @@ use std::{
 use quorate_crds::{DistributedConfig, Phase};
 use quorate_resolve::{
     Merged, Problem, ProblemKind, Problems, Resolution, SourceKind, SourceRef, Sources, Tree,
+    compat::Rules,
     difference::unvalidated,
     files_from::{ALL_NAMES, selections},
     limits::MAX_HOPS,
@@ -67,7 +68,7 @@ fn gives_published_files(
     })
 }
 
-/// Resolves by the current merge rules, unless the pods have what the old ones give.
+/// Resolves by the current merge rules, unless the pods have what earlier ones give.
 fn resolve_as_published(
     config: &DistributedConfig,
     sources: &mut Sources,
@@ -80,11 +81,15 @@ fn resolve_as_published(
     if !is_at_rest || gives_published_files(config, &current) {
         return current;
     }
-    sources.has_old_rules = true;
-    let old = resolve_change(config, sources, None);
-    sources.has_old_rules =
-        gives_published_files(config, &old) || (current.is_err() && old.is_ok());
-    if sources.has_old_rules { old } else { current }
+    for rules in Rules::EARLIER {
+        sources.rules = rules;
+        let old = resolve_change(config, sources, None);
+        if gives_published_files(config, &old) || (current.is_err() && old.is_ok()) {
+            return old;
+        }
+    }
+    sources.rules = Rules::CURRENT;
+    current
 }
 
 #[derive(Default)]

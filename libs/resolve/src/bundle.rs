@@ -7,7 +7,7 @@ use quorate_crds::{
 
 use crate::{
     Notes, change,
-    compat::MergeRules,
+    compat::{MergeRules, Rules},
     conversions, file_rules,
     files::{self, Renderer},
     files_from, layers,
@@ -100,7 +100,7 @@ pub fn resolve_observed(
     // The operator adds a salt to files with a Secret's value.
     let has_secret = bundle.files.values().any(|file| file.secret);
     let stored = stored
-        + if has_secret && !sources.has_old_rules {
+        + if has_secret && sources.rules >= Rules::V0_6 {
             SALT_BYTES
         } else {
             0
@@ -128,6 +128,7 @@ pub fn resolve_observed(
         bundle.provenance = with(&masked, values)
             .or_else(|| with(&masked, StoredValues::default()))
             .or_else(|| with(&MaskedFiles::default(), StoredValues::default()))
+            .or_else(|| serde_json::to_vec(&rules).ok().filter(fits))
             .unwrap_or_default();
     }
     let doubts = |merged| {

@@ -67,7 +67,8 @@ pub fn vanished(
 }
 
 /// The problem of a change that waits for a person.
-pub(crate) fn denial(config: &DistributedConfig, reason: &str) -> Problem {
+#[must_use]
+pub fn denial(config: &DistributedConfig, reason: &str) -> Problem {
     let (name, namespace) = (config.name_any(), config.namespace());
     let within = namespace.map_or_else(String::new, |namespace| format!(" -n {namespace}"));
     Problem::new(ProblemKind::TransitionDenied, format!("{reason:.450}")).advising(&format!(

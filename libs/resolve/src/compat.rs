@@ -1,55 +1,88 @@
-//! The merge rules of version 0.5.0, for the configs that it has published and that the current
-//! rules refuse.
+//! The merge rules of earlier releases, which a config keeps until its next edit.
 //!
-//! Such a config must stay ready and get new passwords until its next edit. With
-//! [`Sources::has_old_rules`], its layers give the files that they gave then: no string is
-//! converted and no key is moved unasked, YAML keeps no spelling, and a file with a Secret's value
-//! has mode 0440. The provenance of each revision says which rules have made it.
+//! [`Sources::rules`] chooses them, and the provenance of each revision says which have made it.
 
 use quorate_crds::DistributedConfig;
 use serde::{Deserialize, Serialize};
 
 use crate::{Bundle, Sources, inputs};
 
-/// The number of the current rules. Revisions that the old ones have made have none.
-const CURRENT: u8 = 2;
+/// The merge rules, by the release that has brought them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Rules {
+    /// No string is converted and no key is moved unasked, YAML keeps no spelling, and a file with
+    /// a Secret's value has mode 0440.
+    V0_5 = 1,
+    /// An override is fitted to the path and the type of the value before it.
+    V0_6 = 2,
+    /// A converted string keeps its spelling, `true` and `false` need no earlier value, and text
+    /// does not replace a list unnoticed.
+    #[default]
+    V0_7 = 3,
+}
 
-/// The rules that have made some files.
+impl Rules {
+    /// The rules for a new config, and for an edit.
+    pub const CURRENT: Self = Self::V0_7;
+    /// All others, newest first.
+    pub const EARLIER: [Self; 2] = [Self::V0_6, Self::V0_5];
+}
+
+/// What the provenance says about the rules that have made some files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MergeRules {
+    /// The number of the rules. The first ones were not recorded.
+    #[serde(rename = "mergeRules")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    merge_rules: Option<u8>,
-    /// The digest of the spec and the ConfigMaps for which this version has used the old rules.
+    number: Option<u8>,
+    /// The digest of the spec and the ConfigMaps for which earlier rules were used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     old_edit: Option<String>,
+    /// Whether the files have left no room for a provenance.
+    #[serde(skip)]
+    is_missing: bool,
 }
 
 impl MergeRules {
     /// Reads them from the provenance of a revision.
     #[must_use]
     pub fn of(bundle: &Bundle) -> Self {
-        serde_json::from_slice(&bundle.provenance).unwrap_or_default()
-    }
-
-    pub(crate) fn used_for(config: &DistributedConfig, sources: &Sources) -> Self {
-        let is_old = sources.has_old_rules;
         Self {
-            merge_rules: (!is_old).then_some(CURRENT),
-            old_edit: is_old.then(|| inputs::digest_without_secrets(config, sources)),
+            is_missing: bundle.provenance.is_empty(),
+            ..serde_json::from_slice(&bundle.provenance).unwrap_or_default()
         }
     }
 
-    /// Whether they are the old ones.
-    #[must_use]
-    pub const fn are_old(&self) -> bool {
-        self.merge_rules.is_none()
+    pub(crate) fn used_for(config: &DistributedConfig, sources: &Sources) -> Self {
+        let is_old = sources.rules < Rules::CURRENT;
+        Self {
+            number: (sources.rules > Rules::V0_5).then_some(sources.rules as u8),
+            old_edit: is_old.then(|| inputs::digest_without_secrets(config, sources)),
+            is_missing: false,
+        }
     }
 
-    /// Whether the old rules have made both files from the same spec and ConfigMaps. It is `None`
-    /// if these files do not say what they were made from.
+    /// The earlier rules that may have made the files, newest first. There are none for the current
+    /// rules, and several only if the provenance is missing.
     #[must_use]
-    pub fn has_edit_of(&self, other: &Self) -> Option<bool> {
-        (self.old_edit.as_ref()).map(|edit| other.old_edit.as_ref() == Some(edit))
+    pub fn earlier(&self) -> Vec<Rules> {
+        let number = self.number.unwrap_or(Rules::V0_5 as u8);
+        let may_be_meant = |rules: &Rules| self.is_missing || *rules as u8 == number;
+        Rules::EARLIER.into_iter().filter(may_be_meant).collect()
+    }
+
+    /// Whether they are those of an earlier release.
+    #[must_use]
+    pub fn are_old(&self) -> bool {
+        !self.earlier().is_empty()
+    }
+
+    /// Whether the files were made from the spec and the ConfigMaps that a config has now. It is
+    /// `None` if they do not say what they were made from.
+    #[must_use]
+    pub fn has_edit_of(&self, config: &DistributedConfig, sources: &Sources) -> Option<bool> {
+        let recorded = self.old_edit.as_ref()?;
+        Some(*recorded == inputs::digest_without_secrets(config, sources))
     }
 }

@@ -4,6 +4,7 @@ use quorate_crds::{DistributedConfigSpec, File, Types};
 
 use crate::{
     Merged, Problem, Syntax, Tree, Value, files, format::is_plain_in_ini, notes::warning, pointer,
+    yaml::Written,
 };
 
 /// The filters by which a template can write a value without naming its key.
@@ -53,7 +54,8 @@ impl Search<'_> {
         };
         let (syntax, template) = (files::syntax_of(self.file), self.file.template.as_deref());
         let name = path.last().map_or("", String::as_str);
-        let is_empty = *value == Value::List(Vec::new());
+        let was_text = part.written().and_then(Written::original).is_some();
+        let is_empty = *value == Value::List(Vec::new()) && !was_text;
         if is_empty && syntax == Syntax::Env && template.is_none() {
             return Some(
                 "an .env file cannot have an empty list, so its reader keeps its default: write \

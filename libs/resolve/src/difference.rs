@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kube::ResourceExt;
-use quorate_crds::{DistributedConfig, Layer};
+use quorate_crds::{DistributedConfig, File, Layer};
 
 use crate::{
-    Bundle, Problems, Provenance, SourceKind, SourceRef, Sources, accidents,
-    public_values::PublicValues, secret_keys::has_label,
+    Bundle, Problems, Provenance, SourceKind, SourceRef, Sources, Tree, accidents,
+    public_values::{PublicValues, within},
+    render,
+    secret_keys::has_label,
 };
 
 /// The changed keys, by their object and by the layer that reads it.
@@ -105,6 +107,32 @@ pub fn unvalidated(config: &DistributedConfig) -> [DistributedConfig; 2] {
     }
     bare.spec.validation = None;
     [with_schema, bare]
+}
+
+/// The pointers of the values that a rendered file gets differently from two merged values. The keys
+/// of a Secret's document are left out.
+#[must_use]
+pub fn keys_in_file(file: &File, trees: [&Tree; 2]) -> Vec<String> {
+    let as_written = |leaf: &Tree| {
+        if file.template.is_some() {
+            return Some(leaf.to_json().to_string().into_bytes());
+        }
+        let alone = leaf.clone().nested_at(&["key".to_owned()], 0);
+        let written = render(&alone, file.into()).or_else(|_| render(leaf, file.into()));
+        written.ok()
+    };
+    let [old, new] = trees.map(|tree| {
+        let mut leaves = BTreeMap::new();
+        tree.visit_leaves(&mut |pointer, leaf| {
+            if matches!(leaf, Tree::Leaf { .. }) && within(file, pointer).is_some() {
+                leaves.insert(pointer.to_owned(), as_written(leaf));
+            }
+        });
+        leaves
+    });
+    let all: BTreeSet<_> = old.keys().chain(new.keys()).collect();
+    let differs = |key: &&String| old.get(*key) != new.get(*key) && !has_label(key);
+    all.into_iter().filter(differs).cloned().collect()
 }
 
 pub(crate) fn referenced(config: &DistributedConfig, layer: &Layer) -> Option<SourceRef> {

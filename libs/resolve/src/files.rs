@@ -4,6 +4,7 @@ use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, File, Format, KeyRef, head::BundleFile};
 
 use crate::{
+    compat::Rules,
     format::{self, FormatOptions, php},
     parse::{Syntax, parse},
     pointer,
@@ -113,7 +114,9 @@ fn render_value(file: &File, tree: &Tree, sources: &Sources) -> Result<(Vec<u8>,
     let mut part = tree
         .at(&tokens)
         .ok_or_else(|| problem(&nothing_at(tree, &tokens)).pointer(from))?;
-    if options.format == Format::Ini && !sources.has_old_rules && php::is_for_php(&file.path, &part)
+    if options.format == Format::Ini
+        && sources.rules >= Rules::V0_6
+        && php::is_for_php(&file.path, &part)
     {
         php::quote_passwords(part.to_mut());
     }

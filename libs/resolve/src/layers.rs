@@ -6,7 +6,9 @@ use kube::ResourceExt;
 use quorate_crds::{ConfigRef, DistributedConfig, Layer, Types};
 
 use crate::{
-    Notes, difference,
+    Notes,
+    compat::Rules,
+    difference,
     document::{self, Typing},
     graph,
     limits::{MAX_CONFIGS, MAX_DEPTH, MAX_HOPS, MAX_LAYERS},
@@ -156,16 +158,17 @@ impl Merger<'_> {
                 }
                 (_, Some(Types::Auto)) => convertible.strings.extend(indexes),
                 (_, Some(Types::Keep)) => {}
-                _ if self.sources.has_old_rules || layer.inline.is_some() => {}
+                _ if self.sources.rules == Rules::V0_5 || layer.inline.is_some() => {}
                 (Ok(Typing::Values), None) => convertible.words.extend(indexes),
                 (Ok(Typing::Strings | Typing::Keys), None) => convertible.strings.extend(indexes),
             }
         }
-        if let Some(schema) = schema_of(config).filter(|_| !convertible.is_empty()) {
+        let may_convert = !convertible.is_empty() || config.spec.config_refs().next().is_some();
+        if may_convert && let Some(schema) = schema_of(config) {
             self.announce(Location::Schema);
-            schema::convert(schema, &mut merged.tree, &convertible);
+            schema::convert(schema, &mut merged.tree, &convertible, self.sources.rules);
         }
-        if !self.sources.has_old_rules {
+        if self.sources.rules >= Rules::V0_6 {
             overrides::quote_loggers(&mut merged.tree);
             for found in std::mem::take(&mut merged.notes.profiles).findings() {
                 match found.kind {
@@ -261,7 +264,10 @@ impl Merger<'_> {
                 at: &tokens,
                 schema: schema_of(config),
                 earlier: &merged.tree,
-                has_old_rules: self.sources.has_old_rules,
+                files: &self.root.spec.files,
+                is_referenced: self.chain.len() > 1,
+                budget: &self.budget,
+                rules: self.sources.rules,
                 found: Vec::new(),
             };
             overrides.align(&mut patch);
@@ -337,13 +343,29 @@ impl Merger<'_> {
         match self.sources.config(&reference).cloned() {
             Some(found) => {
                 let merged = self.target(consumer, &reference, &found)?;
-                if !self.sources.has_old_rules {
+                if self.sources.rules >= Rules::V0_6 {
                     check_secrets_stay(&merged, &reference, consumer)?;
                 }
                 Ok(Some(merged))
             }
-            None if target.optional => Ok(None),
-            None => Err(vec![missing(&reference)]),
+            None => self.unread(&reference, target.optional),
+        }
+    }
+
+    /// Decides on a config that the snapshot lacks. One beyond the limit of hops is never fetched.
+    fn unread(
+        &self,
+        reference: &SourceRef,
+        is_optional: bool,
+    ) -> Result<Option<Rc<Merged>>, Vec<Problem>> {
+        let hops = self.chain.len();
+        let is_refused_if_deep = !is_optional || self.sources.rules >= Rules::V0_7;
+        if hops > MAX_HOPS && is_refused_if_deep {
+            Err(too_deep(hops))
+        } else if is_optional {
+            Ok(None)
+        } else {
+            Err(vec![missing(reference)])
         }
     }
 
@@ -361,15 +383,14 @@ impl Merger<'_> {
         match self.sources.config(&reference.config) {
             Some(owner) => require_consent(owner, consumer)?,
             None if file.is_some() => {}
-            None if is_optional => return Ok(None),
-            None => return Err(vec![missing(&reference.config)]),
+            None => return self.unread(&reference.config, is_optional),
         }
         let hops = self.depth(&reference.config, self.chain.len())?;
         let file = file
             .cloned()
             .unwrap_or_else(|| Err(reference.unpublished()));
         let file = file.map_err(|problem| vec![problem])?;
-        let tree = file.tree(reference, is_placed, !self.sources.has_old_rules);
+        let tree = file.tree(reference, is_placed, self.sources.rules >= Rules::V0_6);
         let tree = tree.map_err(|problem| vec![problem])?;
         Ok(Some(Rc::new(Merged {
             patches: Vec::from_iter(self.keeps_patches.then(|| tree.clone())),
@@ -537,7 +558,10 @@ fn require_consent(
 }
 
 fn too_deep(hops: usize) -> Vec<Problem> {
-    let reason = format!("the chain of configRefs has {hops} hops; at most {MAX_HOPS} are allowed");
+    let reason = format!(
+        "the chain of configRefs has {hops} hops; at most {MAX_HOPS} are allowed, so refer to a \
+         config further down directly"
+    );
     vec![Problem::new(ProblemKind::ReferenceTooDeep, reason)]
 }
 

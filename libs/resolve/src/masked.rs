@@ -155,10 +155,13 @@ fn mask(tree: &mut Tree, named: &BTreeSet<&str>) {
     match tree {
         Tree::Leaf {
             value,
+            spelling,
             secret: true,
             key,
             ..
         } => {
+            // The spelling has the text of a converted password.
+            spelling.take_if(|of| of.scalar.as_ref().is_some_and(|of| of.original().is_some()));
             *value = Value::String(PLACEHOLDER.to_owned());
             key.verbatim = None;
         }

@@ -119,7 +119,7 @@ fn public_texts<'a>(
 }
 
 /// The pointer of a leaf within a file, if the file has that part of the value.
-fn within<'a>(file: &File, leaf: &'a str) -> Option<&'a str> {
+pub(crate) fn within<'a>(file: &File, leaf: &'a str) -> Option<&'a str> {
     let from = pointer::of(pointer::tokens(file.from.as_deref().unwrap_or_default())?);
     let rest = leaf.strip_prefix(&from)?;
     (rest.is_empty() || rest.starts_with('/')).then_some(rest)

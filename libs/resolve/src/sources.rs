@@ -7,6 +7,7 @@ use quorate_crds::{DistributedConfig, head::Bundle};
 
 use crate::{
     Problem,
+    compat::Rules,
     files_from::Labelled,
     shared::{SharedFile, SharedRef},
     unknown::Unknown,
@@ -122,14 +123,14 @@ pub struct Sources {
     pub agreed: Option<Arc<Bundle>>,
     /// The sources that resolving goes on without.
     pub unknown: Unknown,
-    /// Whether the layers are merged by the [old rules](crate::compat).
-    pub has_old_rules: bool,
+    /// The rules by which the layers are merged.
+    pub rules: Rules,
 }
 
 impl Sources {
     /// The mode of a file whose config names none.
-    pub(crate) const fn default_mode(&self, is_secret: bool) -> u32 {
-        if is_secret && self.has_old_rules {
+    pub(crate) fn default_mode(&self, is_secret: bool) -> u32 {
+        if is_secret && self.rules == Rules::V0_5 {
             0o440
         } else {
             crate::files::DEFAULT_MODE

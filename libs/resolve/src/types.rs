@@ -1,6 +1,6 @@
 //! Strings that stand where a number or a boolean is expected.
 
-use crate::{Syntax, Value, parse};
+use crate::{Syntax, Value, compat::Rules, parse, yaml::Written};
 
 /// Reads the usual words for booleans.
 pub fn boolean(text: &str) -> Option<bool> {
@@ -15,4 +15,9 @@ pub fn boolean(text: &str) -> Option<bool> {
 pub fn number(text: &str) -> Option<Value> {
     text.trim().parse::<f64>().ok()?;
     parse(text.as_bytes(), Syntax::Json).ok()
+}
+
+/// The spelling of a value that is made from this string, if the rules keep that.
+pub fn converted(text: &str, rules: Rules) -> Option<Written> {
+    (rules >= Rules::V0_7).then(|| Written::Converted(text.into()))
 }

@@ -46,6 +46,15 @@ impl Value {
         }
     }
 
+    /// Returns the member or item that a pointer's token names.
+    pub(crate) fn part_mut(&mut self, token: &str) -> Option<&mut Self> {
+        match self {
+            Self::List(items) => items.get_mut(pointer::index(token)?),
+            Self::Object(members) => members.get_mut(token),
+            _ => None,
+        }
+    }
+
     /// Returns the tokens of the pointer to the first part that fulfils the predicate.
     #[must_use]
     pub fn find(&self, predicate: &impl Fn(&Self) -> bool) -> Option<Vec<String>> {

@@ -10,6 +10,7 @@ use std::{
 use quorate_crds::{DistributedConfig, head::BundleFile};
 use quorate_resolve::{
     Bundle, Keys, LAST_APPLIED, Location, Notes, Problem, Problems, SourceRef, Sources,
+    compat::Rules,
     files_from::{Labelled, Labels, selections},
     manifest_with_nulls, references,
     shared::{self, SharedFile, SharedRef},
@@ -29,7 +30,7 @@ enum Source {
     Labelled(SourceRef, Labels, Result<Vec<String>, String>),
     Shared(SharedRef, Result<SharedFile, Problem>),
     Unknown(Unknown),
-    OldRules,
+    Rules(Rules),
     /// The published files, for the ConfigMaps that are held back.
     Kept,
     /// The files of another cluster.
@@ -99,9 +100,7 @@ impl Job {
         if sources.unknown != Unknown::default() {
             write(&mut job, &Source::Unknown(sources.unknown.clone()))?;
         }
-        if sources.has_old_rules {
-            write(&mut job, &Source::OldRules)?;
-        }
+        write(&mut job, &Source::Rules(sources.rules))?;
         if let Some(bundle) = &sources.published {
             write(&mut job, &Source::Kept)?;
             write_bundle(&mut job, bundle)?;
@@ -152,7 +151,7 @@ impl Job {
                     sources.shared.insert(reference, file.map(Arc::new));
                 }
                 Source::Unknown(unknown) => sources.unknown = unknown,
-                Source::OldRules => sources.has_old_rules = true,
+                Source::Rules(rules) => sources.rules = rules,
                 Source::Kept => sources.published = Some(Arc::new(read_bundle(from)?)),
                 Source::Agreed => sources.agreed = Some(Arc::new(read_bundle(from)?)),
                 Source::Published => return Ok((root, sources, Some(read_bundle(from)?))),

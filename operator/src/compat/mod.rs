@@ -1,5 +1,4 @@
 //! What earlier releases stored in another form: rollouts and proofs.
 
-pub mod merge_rules;
 pub mod proofs;
 pub mod rollouts;

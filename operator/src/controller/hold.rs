@@ -11,16 +11,15 @@ use quorate_judge::{
     status::Findings,
 };
 use quorate_resolve::{
-    Bundle, Notes, Problem, ProblemKind, Problems, Sources, change, merged_configs, shared,
+    Bundle, Notes, Problem, ProblemKind, Problems, Sources, change, compat::Rules, merged_configs,
+    shared,
 };
 
 use super::{
     RunError,
     resolve::{Resolved, resolve},
 };
-use crate::{
-    Operator, apply::ApplyError, compat::merge_rules, observe::ReadError, revisions, store::Verdict,
-};
+use crate::{Operator, apply::ApplyError, observe::ReadError, revisions, store::Verdict};
 
 /// How long an optional source may be gone before files are made without it.
 const GRACE: Duration = Duration::from_secs(10);
@@ -53,49 +52,22 @@ impl Screening<'_> {
             .await
     }
 
-    async fn resolve(&mut self, snapshot: &HeadSnapshot) -> Result<Resolved, RunError> {
-        let resolved = resolve(self.operator, self.config, &self.sources, None).await?;
+    /// Resolves by these rules, and salts the content.
+    pub async fn resolve(
+        &mut self,
+        snapshot: &HeadSnapshot,
+        rules: Rules,
+    ) -> Result<Resolved, RunError> {
+        self.sources.content.rules = rules;
+        let mut resolved = resolve(self.operator, self.config, &self.sources, None).await?;
         // These files lack those of the ConfigMaps that are held back.
         if resolved.as_ref().is_ok_and(|(_, notes)| notes.holds_back)
             && let Some(kept) = Box::pin(self.last_files(snapshot)).await?
         {
             self.sources.content.published = Some(Arc::new(kept));
-            return resolve(self.operator, self.config, &self.sources, None).await;
+            resolved = resolve(self.operator, self.config, &self.sources, None).await?;
         }
-        Ok(resolved)
-    }
-
-    /// Resolves by the current rules, or by the old ones where [`merge_rules`] says so.
-    async fn resolve_by_its_rules(
-        &mut self,
-        snapshot: &HeadSnapshot,
-        has_published_edit: bool,
-    ) -> Result<Resolved, RunError> {
-        let old_head = match &snapshot.observed {
-            ObservedHead::Owned(published) if published.rules.are_old() => published,
-            _ => return self.resolve(snapshot).await,
-        };
-        self.sources.content.has_old_rules = merge_rules::lacks_inputs(self.config, old_head);
-        let current = self.resolve(snapshot).await?;
-        let is_settled = current.as_ref().is_ok_and(|(content, _)| {
-            content.inputs == old_head.head.inputs || merge_rules::has_files(snapshot, content)
-        });
-        if is_settled || self.sources.content.has_old_rules {
-            return Ok(current);
-        }
-        self.sources.content.has_old_rules = true;
-        let old = self.resolve(snapshot).await?;
-        let goes_on = old.as_ref().is_ok_and(|(content, _)| match current {
-            Ok(_) => merge_rules::has_files(snapshot, content),
-            Err(_) if has_published_edit => true,
-            Err(_) => merge_rules::has_no_edit(self.config, (snapshot, old_head), content),
-        });
-        self.sources.content.has_old_rules = goes_on;
-        if !goes_on {
-            return Ok(current);
-        }
-        (self.findings.warnings).extend(current.err().iter().flat_map(merge_rules::warnings));
-        Ok(old)
+        Ok(resolved.map(|(desired, notes)| (self.salted(desired, snapshot), notes)))
     }
 
     async fn screen(
@@ -112,7 +84,7 @@ impl Screening<'_> {
         let resolved = Box::pin(self.resolve_by_its_rules(snapshot, has_published_edit)).await?;
         self.findings.awaits_other_config = self.awaits_publication();
         let (desired, notes) = match resolved {
-            Ok((desired, notes)) => (self.salted(desired, snapshot), notes),
+            Ok(resolved) => resolved,
             Err(problems) => return Ok(Err(problems)),
         };
         (self.findings.warnings).extend(notes.warnings.iter().map(ToString::to_string));

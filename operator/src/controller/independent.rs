@@ -22,7 +22,7 @@ use quorate_judge::{
         releases,
     },
     observed::{HeadSnapshot, SourceSnapshot},
-    status::{Findings, Independence, ValueState},
+    status::{Findings, Independence, Refusals, ValueState},
 };
 use quorate_resolve::{
     LAST_APPLIED, Problem, ProblemKind, Problems,
@@ -31,7 +31,7 @@ use quorate_resolve::{
 };
 
 use super::{
-    RunError, compression,
+    RunError, compression, earlier_refusals,
     hold::{Screening, is_new},
     inspection::Inspection,
     sharing,
@@ -429,6 +429,13 @@ impl Independent<'_> {
         let content = Box::pin(compression::screen(operator, &config, snapshot, content)).await?;
         let content =
             Box::pin(inspection.screen(snapshot, content.map(partial), &mut findings)).await?;
+        let taken = values.iter().filter(|input| is_taken(input));
+        let taken = taken.filter_map(|input| Some(input.object()?.to_string()));
+        let edit = (!has_published_edit).then(|| Refusals::name_of_edit(self.config));
+        let brought: Vec<_> = taken.chain(edit).collect();
+        let refused = (self.findings.refused.iter()).filter(|of| brought.contains(&of.source));
+        let own = (&*config, snapshot.head());
+        let content = earlier_refusals::screen(own, refused, content, &mut findings);
         self.recheck(findings.recheck_after);
         let inputs = StoredInputs::of(&config, &inspection.sources, &stored.salt);
         let parts = inputs.parts(self.config);

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use quorate_crds::{DistributedConfig, head::Bundle};
+use quorate_crds::{DistributedConfig, RefusedSource, head::Bundle};
 use quorate_judge::{
     Key,
     decide::{
@@ -22,7 +22,7 @@ use quorate_resolve::{
     workload::{Content, Live, Source, with_files},
 };
 
-use super::{RunError, hold::Screening, inspection::Inspection, sharing};
+use super::{RunError, earlier_refusals, hold::Screening, inspection::Inspection, sharing};
 use crate::{
     Operator,
     apply::ApplyError,
@@ -42,6 +42,8 @@ pub(super) struct Protected<'a> {
     pub sources: &'a SourceSnapshot,
     pub snapshot: &'a HeadSnapshot,
     pub inspection: &'a Inspection<'a>,
+    /// The changes that an earlier version has refused.
+    pub refused: &'a [RefusedSource],
 }
 
 impl Protected<'_> {
@@ -405,7 +407,18 @@ impl Protected<'_> {
         }) {
             content.problems.clear();
         }
-        let (desired, findings) = self.screen(content, &selection.desired).await?;
+        let (desired, mut findings) = self.screen(content, &selection.desired).await?;
+        let namespace = Key::of(self.config).namespace;
+        let brought = comparison.changed().filter(|of| !holds.contains_key(of));
+        let brought: Vec<_> = brought
+            .map(|of| of.within(&namespace).to_string())
+            .collect();
+        let refused = self
+            .refused
+            .iter()
+            .filter(|of| brought.contains(&of.source));
+        let own = (self.config, Some(holder.head));
+        let desired = earlier_refusals::screen(own, refused, desired, &mut findings);
         let describe = |desired| pace.describe(comparison, &selection, desired);
         Ok((desired.map(describe), findings))
     }

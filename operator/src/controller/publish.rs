@@ -18,7 +18,7 @@ use quorate_resolve::{Problem, ProblemKind, Problems, SourceRef, has_same_values
 use quorate_telemetry::Category;
 
 use super::{
-    RunError, account, compression,
+    RunError, account, compression, earlier_refusals,
     evaluate::decide_run,
     failed_pod,
     failure::Attempt,
@@ -81,8 +81,9 @@ pub(super) async fn publish(
         sources: sources.content.clone(),
         view: snapshot.view.clone(),
     };
+    let refusals = status::Refusals::of(config, &sources, &snapshot.view);
     let read = (sources, &unknown, &snapshot);
-    let (desired, mut findings) = Box::pin(desired(&inspection, config, read)).await?;
+    let (desired, mut findings) = Box::pin(desired(&inspection, config, read, &refusals)).await?;
     let own = desired
         .as_ref()
         .ok()
@@ -244,6 +245,7 @@ pub(super) async fn publish(
         run,
     ))
     .await;
+    run.findings.refused = refusals.recorded(config, &run.findings, desired.as_ref().err());
     run.written = for_account.map(|sources| account::written(config, desired, sources));
     Ok(Some(run))
 }
@@ -253,6 +255,7 @@ async fn desired(
     inspection: &Inspection<'_>,
     config: &Arc<DistributedConfig>,
     (sources, unknown, snapshot): (SourceSnapshot, &BTreeSet<SourceRef>, &HeadSnapshot),
+    refusals: &status::Refusals,
 ) -> Result<(Result<Desired, Problems>, status::Findings), RunError> {
     let (operator, mut findings) = (inspection.operator, status::Findings::default());
     let unread = unknown_configs(operator, config, unknown);
@@ -266,6 +269,7 @@ async fn desired(
                 sources: &sources,
                 snapshot,
                 inspection,
+                refused: &refusals.earlier,
             };
             return Box::pin(protected.desired()).await;
         } else {
@@ -279,6 +283,10 @@ async fn desired(
             Box::pin(compression::screen(operator, config, snapshot, desired)).await?
         };
     let desired = Box::pin(inspection.screen(snapshot, desired, &mut findings)).await?;
+    let (was_accepted, own) = (desired.is_ok(), (&**config, snapshot.head()));
+    let desired = earlier_refusals::screen(own, refusals.earlier.iter(), desired, &mut findings);
+    let is_held = was_accepted && (desired.is_err() || config.spec.pin.is_some());
+    findings.refused = refusals.remaining(desired.as_ref().err(), is_held);
     Ok((desired, findings))
 }
 

@@ -102,6 +102,12 @@ async fn check_names_each_fault_of_an_installation() {
         &format!("patch crd distributedconfigs.quorate.io --type=json -p {older}"),
     )
     .ok();
+    let crds = "check -o jsonpath={.checks[?(@.name=='crds')].result}";
+    for (version, result) in [("0.1.0", "warning"), ("99.0.0", "failed")] {
+        let labels = json!({"app.kubernetes.io/version": version});
+        patch_operator("", json!({"metadata": {"labels": labels}}));
+        assert_eq!(plugin(&env, crds).out.trim(), result, "{version}");
+    }
     let lease = json!({
         "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "node-a", "namespace": "kube-node-lease"},
         "spec": {"renewTime": format!("{:.6}", Timestamp::now() + SignedDuration::from_hours(1))},

@@ -48,15 +48,15 @@ fn deploy(cluster: &Cluster, chart: &Path, option: &str) -> anyhow::Result<Strin
 }
 
 /// Unpacks the chart of a commit, and returns its folder.
-fn unpack(env: &TestEnv<'_>, commit: &str) -> PathBuf {
+pub fn unpack(folder: &Path, commit: &str) -> PathBuf {
     let unpack = r#"git archive "$0" charts crds | tar -x -C "$1""#;
     output(
         Command::new("sh")
             .args(["-c", unpack, commit])
-            .arg(env.path(""))
+            .arg(folder)
             .current_dir(root()),
     );
-    env.path("charts/quorate")
+    folder.join("charts/quorate")
 }
 
 async fn operator(env: &TestEnv<'_>, build: &Path) -> Program {
@@ -131,7 +131,7 @@ async fn old_sidecars_keep_their_files_and_locks() {
     let cluster = Cluster::start().await.unwrap();
     let env = TestEnv::new(&cluster);
     let commit = output(Command::new(root().join("hack/skew.sh")).arg("commit"));
-    let old_chart = unpack(&env, commit.trim());
+    let old_chart = unpack(&env.path(""), commit.trim());
     deploy(&cluster, &old_chart, "--set=replicaCount=3").unwrap();
     let mut old_operator = operator(&env, &old).await;
     env.apply(&config(&env, 1, SPEC));

@@ -1,5 +1,6 @@
-//! A config that the current merge rules refuse stays ready after an upgrade from 0.5.0 and gets
-//! new passwords, until its next edit.
+//! After an upgrade, a config keeps the merge rules that have published it until its next edit.
+
+mod held;
 
 use std::{path::Path, process::Command};
 
@@ -231,7 +232,9 @@ async fn a_refusal_stops_only_a_new_config_or_an_edit() {
         );
     }
     assert!(
-        named.contains("c-other: its next change gives other values in f.json"),
+        named.contains(
+            "c-other: its next edit gives other values in f.json (/debug, /pool.size, /pool/size)"
+        ),
         "{named}"
     );
 
@@ -256,9 +259,13 @@ async fn a_refusal_stops_only_a_new_config_or_an_edit() {
     only_the_password_changes(&shop, &before, "second").await;
     let (salted, rest) = shop.ready_with("other", "second").await;
     assert!(
-        rest.contains("\"debug\": false") && salted.bundle.salt.is_some(),
+        rest.contains("\"debug\": \"false\"") && salted.bundle.salt.is_some(),
         "{rest}"
     );
+    let edited = "{name: own, configMapRef: {name: dotted}}, {name: edit, inline: {edited: 1}}";
+    env.apply(&shop.manifest("other", edited, WHOLE));
+    let (_, rest) = shop.ready_with("other", "edited").await;
+    assert!(rest.contains("\"debug\": false"), "{rest}");
     assert_eq!(shop.check("other"), "");
 
     shop.apply_refused("", ", {name: edit, inline: {edited: 1}}");
@@ -321,13 +328,25 @@ async fn a_pin_does_not_take_other_files_of_the_same_sources_for_a_change() {
     env.until("c-web", "the password to wait", waits).await;
     patch(json!({"suspend": false, "pin": {"revision": 1}}));
     assert!(!holds_change().await);
-    let digest = |config: &Value| config["status"]["account"]["pin"]["sources"].clone();
-    let before = digest(&env.get("dcfg", "c-web"));
     drop(running);
+    // The new operator shows by its first status that it has run.
+    let stale = json!({"status": {"warnings": ["stale"]}}).to_string();
+    env.kubectl(&[
+        "patch",
+        "dcfg",
+        "c-web",
+        "--subresource=status",
+        "--type=merge",
+        "-p",
+        &stale,
+    ])
+    .unwrap();
 
     let _new = shop.operator(&new_build()).await;
-    env.until("c-web", "a run", |config| digest(config) != before)
-        .await;
+    env.until("c-web", "a run", |config| {
+        config["status"]["warnings"][0] != "stale"
+    })
+    .await;
     assert!(!holds_change().await);
     set_password(env, "third");
     let holds = |config: &Value| config["status"]["account"]["pin"]["holdsChange"] == true;

@@ -596,9 +596,10 @@ spec:
                       type: object
                     types:
                       description: |-
-                        Auto: a string becomes a number or a boolean if it overrides one, or if the schema asks for one.
-                        Keep: strings stay. By default, the strings of a source without types are converted, and other
-                        text over a boolean is refused.
+                        Auto: a string becomes a number, a boolean or a list if it overrides one, or a number or boolean
+                        if the schema asks for one. Keep: strings stay. By default, the strings of a source without
+                        types are converted, true and false even without an earlier value, and other text over a boolean
+                        or a list is refused.
                       enum:
                       - Auto
                       - Keep
@@ -2737,6 +2738,32 @@ spec:
                 description: 'Deprecated: use rolledBack.'
                 format: int64
                 type: integer
+              refusedSources:
+                description: |-
+                  The sources whose changes are invalid or held. After an upgrade, such a change stays away
+                  until its source is written again or it is allowed, even if the new version accepts it.
+                items:
+                  description: A source whose change is invalid or held.
+                  properties:
+                    by:
+                      description: The version of Quorate that has refused it. It is absent if only an earlier version has.
+                      maxLength: 32768
+                      type: string
+                    source:
+                      description: Its kind, namespace and name. A config with a sidecar stands for its whole edit here.
+                      maxLength: 32768
+                      type: string
+                    version:
+                      description: A digest of the version that was refused, and of the rules for it.
+                      maxLength: 32768
+                      type: string
+                  required:
+                  - source
+                  - version
+                  type: object
+                maxItems: 256
+                type: array
+                x-kubernetes-list-type: atomic
               restarts:
                 description: The workloads that the config restarts, in their order.
                 items:

@@ -90,9 +90,12 @@ impl Report {
 pub async fn run(cluster: &Cluster, printer: Printer, options: CheckArgs) -> Result {
     let mut report = Report::default();
     report.add("kubernetes", Ok(kubernetes(cluster).await?));
-    report.add("crds", crds::check(cluster).await);
-    let clock = clocks::read(cluster).await?;
     let operators = installation::operators(cluster).await;
+    report.add(
+        "crds",
+        crds::check(cluster, operators.as_deref().unwrap_or_default()).await,
+    );
+    let clock = clocks::read(cluster).await?;
     let policies = admission::policies(cluster, operators.as_deref().unwrap_or_default()).await;
     let protection = protection::check(cluster, operators.as_deref().ok()).await;
     let serving = (operators.iter().flatten()).find(|operator| operator.serves(&cluster.namespace));

@@ -84,9 +84,9 @@ impl HeadSnapshot {
         }
     }
 
-    /// Whether the old merge rules have made the published files.
+    /// Whether the merge rules of an earlier release have made the published files.
     #[must_use]
-    pub const fn has_old_rules(&self) -> bool {
+    pub fn has_old_rules(&self) -> bool {
         matches!(&self.observed, ObservedHead::Owned(published) if published.rules.are_old())
     }
 

@@ -4,7 +4,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
 use quorate_crds::{
-    CertificateStatus, DistributedConfig, DistributedConfigStatus, GateTrial, RolloutState,
+    CertificateStatus, DistributedConfig, DistributedConfigStatus, GateTrial, RefusedSource,
+    RolloutState,
 };
 use quorate_resolve::workload::{Content, Live, MAX_SOURCES, Source};
 
@@ -18,6 +19,8 @@ pub struct Findings {
     pub warnings: Vec<String>,
     /// The change that a person may allow.
     pub denied: Option<String>,
+    /// The sources whose changes are invalid or held.
+    pub refused: Vec<RefusedSource>,
     /// When the grace time of a vanished source ends.
     pub recheck_after: Option<Duration>,
     /// Whether the change waits for the rollout of another config.
@@ -87,6 +90,7 @@ impl Findings {
         let mut status = DistributedConfigStatus {
             warnings: self.warnings.clone(),
             denied: self.denied.clone(),
+            refused_sources: self.refused.clone(),
             live_sources,
             waiting_sources: self.waiting.clone(),
             certificates: self.certificates.clone(),

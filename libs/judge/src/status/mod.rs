@@ -18,6 +18,7 @@ mod outputs;
 mod pod_specs;
 mod pods;
 mod protection;
+mod refusals;
 mod refused_pods;
 mod requests;
 mod restart_limits;
@@ -69,6 +70,7 @@ pub use protection::{
     came_with_template, on_workload, reference, refusal_event, refused_with_template,
     with_leftovers, with_restart, workload_event, workload_verdict,
 };
+pub use refusals::Refusals;
 pub use restart_limits::restart_limits;
 pub use returns::RETURNED;
 pub use run::RunState;

@@ -8,7 +8,7 @@ use quorate_crds::{DistributedConfig, Layer};
 use serde_json::Value as Json;
 
 use super::Reader;
-use crate::{Problem, Value, keys, limits::MAX_PROBLEMS, pointer, problem::invalid};
+use crate::{Problem, Value, compat::Rules, keys, limits::MAX_PROBLEMS, pointer, problem::invalid};
 
 /// The annotation in which `kubectl apply` and Argo CD keep the manifest.
 pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
@@ -23,7 +23,7 @@ pub fn manifest_with_nulls(config: &DistributedConfig) -> Option<&String> {
 impl Reader<'_> {
     /// Refuses the layer if it lacks a null that should delete an earlier value.
     pub(super) fn check_dropped_nulls(&self) -> Result<(), Problem> {
-        let Some(earlier) = self.earlier.filter(|_| !self.sources.has_old_rules) else {
+        let Some(earlier) = self.earlier.filter(|_| self.sources.rules >= Rules::V0_6) else {
             return Ok(());
         };
         let deletes = |path: &&Vec<String>| {

@@ -1,7 +1,9 @@
 //! Chooses between YAML and text for a key such as `password`, whose name says nothing.
 
+use quorate_crds::Types;
+
 use super::Reader;
-use crate::{SourceKind, Syntax, Tree, Value, notes::warning, parse};
+use crate::{SourceKind, Syntax, Tree, Value, compat::Rules, notes::warning, parse};
 
 impl Reader<'_> {
     pub(super) fn guess(&mut self, kind: SourceKind, bytes: &[u8]) -> Syntax {
@@ -19,7 +21,9 @@ impl Reader<'_> {
             // A document without overrides.
             Ok(Value::Null) if self.earlier.is_some_and(Tree::has_live_member) => Syntax::Yaml,
             Ok(Value::List(_) | Value::Object(_)) if has_lines => Syntax::Yaml,
-            Ok(_) if kind == SourceKind::Secret && !self.sources.has_old_rules => Syntax::Text,
+            Ok(_) if kind == SourceKind::Secret && self.sources.rules >= Rules::V0_6 => {
+                Syntax::Text
+            }
             Ok(value) => self.guess_setting(&value, text, line),
         }
     }
@@ -29,8 +33,14 @@ impl Reader<'_> {
         let is_quoted = ['"', '\'']
             .iter()
             .any(|quote| line.starts_with(*quote) && line.ends_with(*quote));
-        let earlier = self.earlier.filter(|_| !self.sources.has_old_rules);
+        let earlier = self.earlier.filter(|_| self.sources.rules >= Rules::V0_6);
+        // A boolean is read later, where a schema can keep it text.
+        let begins_as_text = self.sources.rules >= Rules::V0_7
+            && (matches!(value, Value::Bool(_)) || self.layer.types == Some(Types::Keep));
         let doubt = match value {
+            Value::Bool(_) | Value::Number(_) if line == text && begins_as_text => {
+                return Syntax::Text;
+            }
             Value::String(read) if read == line && line != text => {
                 "a string without the final line break"
             }

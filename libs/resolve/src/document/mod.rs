@@ -12,6 +12,7 @@ use kube::ResourceExt;
 use quorate_crds::{DistributedConfig, KeyStyle, Layer, ObjectRef};
 
 use crate::{
+    compat::Rules,
     keys,
     limits::MAX_PROBLEMS,
     notes::{Notes, warning},
@@ -130,7 +131,7 @@ impl Reader<'_> {
         if self.layer.format.is_some() {
             spelling.keep_only_omissions();
         }
-        if !self.sources.has_old_rules {
+        if self.sources.rules >= Rules::V0_6 {
             patch.spell(spelling, origin);
         }
         if self.layer.keys == Some(KeyStyle::Literal) {

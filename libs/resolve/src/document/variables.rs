@@ -66,7 +66,7 @@ pub fn read(
 }
 
 fn of_layer(part: &Tree) -> Option<Variable> {
-    let text = match part.value().ok()? {
+    let text = match part.as_text().value().ok()? {
         Value::String(text) => text,
         value @ (Value::Bool(_) | Value::Number(_)) => value.to_json().to_string(),
         _ => return None,

@@ -3,7 +3,10 @@
 use quorate_crds::{File, KeyStyle};
 
 use super::Reader;
-use crate::{Location, Problem, SourceKind, SourceRef, Syntax, files, pointer, problem::invalid};
+use crate::{
+    Location, Problem, SourceKind, SourceRef, Syntax, compat::Rules, files, pointer,
+    problem::invalid,
+};
 
 impl Reader<'_> {
     /// Refuses a key whose text was meant to be parsed, since its values would override nothing.
@@ -19,7 +22,7 @@ impl Reader<'_> {
         };
         let is_meant =
             self.layer.keys == Some(KeyStyle::Literal) || self.is_used_as_text(source, key);
-        if is_meant || self.sources.has_old_rules {
+        if is_meant || self.sources.rules == Rules::V0_5 {
             return Ok(());
         }
         let field = if source.kind == SourceKind::Secret {

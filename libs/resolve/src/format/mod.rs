@@ -101,19 +101,22 @@ fn of_path(path: &str) -> Format {
 }
 
 /// Writes a value. Readers of YAML, JSON and TOML get the same value; those of properties and env
-/// get its scalars as strings.
+/// get its scalars as strings. A string that was given a type keeps its spelling in a format without
+/// types, and its digits in the others.
 ///
 /// # Errors
 /// What the format or one of its readers cannot represent.
 pub fn render(tree: &Tree, options: FormatOptions) -> Result<Vec<u8>, FormatError> {
+    let untyped = (!has_types(options.format)).then(|| tree.as_text());
+    let tree = untyped.as_ref().unwrap_or(tree);
     let text = match options.format {
         Format::Yaml => {
             let value = nested(tree, "YAML")?;
             yaml::check(&value)?;
             yaml::write(&value, &tree.spelling())
         }
-        Format::Json => json::write(&nested(tree, "JSON")?)?,
-        Format::Toml => toml::write(nested(tree, "TOML")?)?,
+        Format::Json => json::write(&nested(tree, "JSON")?, &tree.spelling())?,
+        Format::Toml => toml::write(nested(tree, "TOML")?, &tree.spelling())?,
         Format::Properties => properties::write(tree)?,
         Format::Env => env::write(tree, options)?,
         Format::Ini => match nested(tree, "INI")? {
@@ -123,6 +126,11 @@ pub fn render(tree: &Tree, options: FormatOptions) -> Result<Vec<u8>, FormatErro
         Format::Text => text(nested(tree, "text")?)?,
     };
     Ok(text.into_bytes())
+}
+
+/// Whether the readers of a format tell a string from a number, a boolean and a list.
+pub const fn has_types(format: Format) -> bool {
+    matches!(format, Format::Yaml | Format::Json | Format::Toml)
 }
 
 /// Returns the value for a format in which a key has either a value or keys below it.

@@ -1,12 +1,15 @@
 //! Writes TOML 1.0.
 
+use std::ops::Range;
+
 use serde::{Serialize, Serializer};
+use toml::de::{DeTable, DeValue};
 
 use super::{FormatError, type_name};
-use crate::value::Value;
+use crate::{value::Value, yaml::Spelling};
 
 /// Writes an object. A key with null is left out, as TOML's readers expect it.
-pub fn write(mut value: Value) -> Result<String, FormatError> {
+pub fn write(mut value: Value, spelling: &Spelling) -> Result<String, FormatError> {
     if !matches!(value, Value::Object(_)) {
         return Err(FormatError::whole(format!(
             "TOML needs an object, but the value is {}: set `from` to an object",
@@ -31,8 +34,54 @@ pub fn write(mut value: Value) -> Result<String, FormatError> {
         "BurntSushi/toml loses values of a list with tables, other values and an empty key: rename \
          the key, or write JSON or YAML",
     )?;
-    toml::to_string(&Toml(&value))
-        .map_err(|_| FormatError::whole("TOML cannot represent the value"))
+    let text = toml::to_string(&Toml(&value)).ok();
+    text.and_then(|text| with_digits(text, spelling))
+        .ok_or_else(|| FormatError::whole("TOML cannot represent the value"))
+}
+
+/// Gives the numbers of a document their digits, which the serializer cannot be told.
+fn with_digits(text: String, spelling: &Spelling) -> Option<String> {
+    if !has_digits(spelling) {
+        return Some(text);
+    }
+    let mut numbers = Vec::new();
+    let document = DeValue::Table(DeTable::parse(&text).ok()?.into_inner());
+    find_digits((&document, 0..0), spelling, &mut numbers);
+    numbers.sort_by_key(|(place, _)| place.start);
+    let (mut file, mut done) = (String::new(), 0);
+    for (place, digits) in numbers {
+        file.extend([text.get(done..place.start)?, digits]);
+        done = place.end;
+    }
+    Some(file + text.get(done..)?)
+}
+
+fn has_digits(spelling: &Spelling) -> bool {
+    let is_number = |digits: &str| digits.parse::<f64>().is_ok();
+    spelling.digits().is_some_and(is_number) || spelling.parts.values().any(has_digits)
+}
+
+fn find_digits<'s>(
+    (value, place): (&DeValue<'_>, Range<usize>),
+    spelling: &'s Spelling,
+    found: &mut Vec<(Range<usize>, &'s str)>,
+) {
+    match value {
+        DeValue::Float(_) => found.extend(spelling.digits().map(|digits| (place, digits))),
+        DeValue::Array(items) => {
+            for (index, item) in items.iter().enumerate() {
+                let spelling = spelling.part(&index.to_string());
+                find_digits((item.get_ref(), item.span()), spelling, found);
+            }
+        }
+        DeValue::Table(members) => {
+            for (key, member) in members {
+                let spelling = spelling.part(key.get_ref());
+                find_digits((member.get_ref(), member.span()), spelling, found);
+            }
+        }
+        _ => {}
+    }
 }
 
 /// Whether the value is a list of tables and other values with an empty key in it, or has one below

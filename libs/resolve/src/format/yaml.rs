@@ -4,8 +4,6 @@
 
 use std::fmt::Write;
 
-use serde_json::Number;
-
 use super::FormatError;
 use crate::{
     flat::Part,
@@ -111,6 +109,7 @@ impl Writer {
         let plain = written.and_then(|written| written.plain_for(value));
         match (value, written, plain.filter(|text| can_stay_plain(text))) {
             (.., Some(text)) => self.text += text,
+            (Value::Number(_), Some(Written::Converted(digits)), _) => self.number(digits.trim()),
             // Without any text, there would be no document.
             (Value::Null, Some(written), _) if written.is_omitted() && !self.text.is_empty() => {
                 self.text.truncate(self.text.trim_end_matches(' ').len());
@@ -183,7 +182,7 @@ impl Writer {
         let _ = match value {
             Value::Null => self.text.write_str("null"),
             Value::Bool(value) => write!(self.text, "{value}"),
-            Value::Number(number) => return self.number(number),
+            Value::Number(number) => return self.number(&number.to_string()),
             Value::String(text) => return self.string(text),
             Value::DateTime(date) => write!(self.text, "\"{date}\""),
             Value::List(_) => self.text.write_str("[]"),
@@ -191,15 +190,19 @@ impl Writer {
         };
     }
 
-    /// Writes floats with a dot, as YAML 1.1 requires: `1.0e+16`.
-    fn number(&mut self, number: &Number) {
-        let text = number.to_string();
-        match text.split_once('e') {
-            Some((digits, exponent)) if !digits.contains('.') => {
-                let _ = write!(self.text, "{digits}.0e{exponent}");
-            }
-            _ => self.text += &text,
-        }
+    /// Writes a number with an exponent with a dot and a sign, as YAML 1.1 requires: `1.0e+16`.
+    fn number(&mut self, text: &str) {
+        let Some((digits, exponent)) = text.split_once(['e', 'E']) else {
+            self.text += text;
+            return;
+        };
+        let dot = if digits.contains('.') { "" } else { ".0" };
+        let sign = if exponent.starts_with(['+', '-']) {
+            ""
+        } else {
+            "+"
+        };
+        self.text.extend([digits, dot, "e", sign, exponent]);
     }
 
     fn string(&mut self, text: &str) {

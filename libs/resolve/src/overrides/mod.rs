@@ -1,16 +1,18 @@
 //! Fits a layer's patch to the earlier layers, so that each override takes effect and no value is
 //! lost by accident. What cannot be decided is refused.
 
+mod booleans;
 mod ini;
 mod lists;
 mod paths;
+mod text;
 mod types;
 
-use quorate_crds::{KeyStyle, Layer, Object, Types};
+use quorate_crds::{File, KeyStyle, Layer, Object, Types};
 
 use crate::{
-    Problem, Tree, Value, document::Typing, limits::MAX_PROBLEMS, pointer, problem::invalid,
-    yaml::Written,
+    Problem, Tree, Value, compat::Rules, document::Typing, limits::MAX_PROBLEMS, pointer,
+    problem::invalid, weight::Budget, yaml::Written,
 };
 
 pub use paths::quote_loggers;
@@ -25,8 +27,13 @@ pub struct Overrides<'o> {
     /// A schema may allow two types, as in `5` and `50%`.
     pub schema: Option<&'o Object>,
     pub earlier: &'o Tree,
-    /// Whether the [old rules](crate::compat) apply, which fit nothing unasked.
-    pub has_old_rules: bool,
+    /// The files that are made from the merged value.
+    pub files: &'o [File],
+    /// Whether those files belong to another config, which reaches the layer through configRefs.
+    pub is_referenced: bool,
+    /// The weight that the value may still have.
+    pub budget: &'o Budget,
+    pub rules: Rules,
     /// The warnings and problems.
     pub found: Vec<Problem>,
 }
@@ -45,7 +52,7 @@ impl Overrides<'_> {
     pub fn align(&mut self, patch: &mut Tree) {
         let keeps_keys =
             self.layer.keys == Some(KeyStyle::Literal) || self.layer.config_ref.is_some();
-        if self.has_old_rules || keeps_keys {
+        if self.rules == Rules::V0_5 || keeps_keys {
             return;
         }
         for path in paths::align(patch, self.earlier, self.at, self.typing) {
@@ -61,7 +68,7 @@ impl Overrides<'_> {
     /// Returns whether the part stays in the patch.
     fn part(&mut self, patch: &mut Tree, old: &Tree, path: &mut Vec<String>, way: Way) -> bool {
         self.check_ini(patch, old, path);
-        if !self.has_old_rules {
+        if self.rules >= Rules::V0_6 {
             if patch.written().is_some_and(Written::is_omitted) {
                 return self.omitted(old, path);
             }
@@ -73,7 +80,14 @@ impl Overrides<'_> {
             if is_placed && is_list(old) && is_empty_object(patch) {
                 return false;
             }
+            if self.read_list(patch, old, path) {
+                return true;
+            }
+            let problems = self.found.len();
             self.check_loss(patch, old, path, is_placed || way == Way::List);
+            if self.found.len() == problems {
+                self.check_misfit(patch, old, path);
+            }
         }
         if patch.is_object() && old.is_object() {
             let way = if patch.key().is_step {
@@ -84,6 +98,7 @@ impl Overrides<'_> {
             self.members(patch, old, path, way);
         } else {
             self.convert(patch, old, path);
+            self.read_booleans(patch, Some(old));
         }
         true
     }
@@ -99,6 +114,7 @@ impl Overrides<'_> {
                                   of the item, or write the whole list in a document";
                     self.report(invalid(reason), path);
                 }
+                self.read_booleans(member, None);
                 return true;
             };
             path.push(name.clone());

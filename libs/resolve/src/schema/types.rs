@@ -1,5 +1,5 @@
-//! Gives strings the types that a schema asks for. The validator's own complaints say which, so
-//! every way of writing a schema works.
+//! Gives strings the types that a schema asks for, and turns converted ones back where it asks for
+//! text. The validator's own complaints say which, so every way of writing a schema works.
 
 use jsonschema::{
     JsonType, ValidationError,
@@ -7,7 +7,7 @@ use jsonschema::{
 };
 use quorate_crds::Object;
 
-use crate::{Tree, Value, pointer, types, yaml::Written};
+use crate::{Tree, Value, compat::Rules, pointer, types, yaml::Written};
 
 /// A converted value may switch on further subschemas, through `if`.
 const ROUNDS: usize = 4;
@@ -35,8 +35,14 @@ impl Convertible {
     }
 }
 
-/// Whether a schema says that this text may stand at a path, and does not merely say nothing.
-pub fn allows_text(schema: &Object, tree: &Tree, path: &[String], text: &str) -> bool {
+/// Whether a schema says that this text may replace the `old` value at a path, and does not merely
+/// say nothing.
+pub fn allows_text(
+    schema: &Object,
+    tree: &Tree,
+    path: &[String],
+    (text, old): (&str, &Value),
+) -> bool {
     let Ok(validator) = super::validator(schema) else {
         return false;
     };
@@ -45,11 +51,15 @@ pub fn allows_text(schema: &Object, tree: &Tree, path: &[String], text: &str) ->
         *value.pointer_mut(&pointer::of(path))? = part;
         Some(validator.iter_errors(&value).count())
     };
-    violations_with(text.into()) < violations_with(serde_json::json!([[]]))
+    let nonsense = match old {
+        Value::List(_) => serde_json::json!({"": []}),
+        _ => serde_json::json!([[]]),
+    };
+    violations_with(text.into()) < violations_with(nonsense)
 }
 
 /// Converts the strings that these layers gave.
-pub fn convert(schema: &Object, tree: &mut Tree, layers: &Convertible) {
+pub fn convert(schema: &Object, tree: &mut Tree, layers: &Convertible, rules: Rules) {
     // Validation reports an unusable schema.
     let Ok(validator) = super::validator(schema) else {
         return;
@@ -58,83 +68,130 @@ pub fn convert(schema: &Object, tree: &mut Tree, layers: &Convertible) {
         let value = tree.to_json();
         let converted = validator
             .iter_errors(&value)
-            .filter(|error| correct(error, tree, layers));
+            .filter(|error| correct(error, tree, layers, rules));
         if converted.count() == 0 {
             return;
         }
     }
 }
 
-/// Returns whether a string was converted.
-fn correct(error: &ValidationError<'_>, tree: &mut Tree, layers: &Convertible) -> bool {
+/// Returns whether a value was converted.
+fn correct(
+    error: &ValidationError<'_>,
+    tree: &mut Tree,
+    layers: &Convertible,
+    rules: Rules,
+) -> bool {
     if let Kind::AnyOf { context } | Kind::OneOfNotValid { context } = error.kind() {
         // Only an alternative that lacks nothing but types.
-        let Some(errors) = context.iter().find(|errors| errors.iter().all(is_curable)) else {
+        let has_cure = |error: &ValidationError<'_>| {
+            wanted(error).is_some() || original(error, tree).is_some()
+        };
+        let lacks_only_types =
+            |errors: &&Vec<_>| errors.iter().all(|error| ends_by(error, &has_cure));
+        let Some(errors) = context.iter().find(lacks_only_types) else {
             return false;
         };
         return errors
             .iter()
-            .filter(|error| correct(error, tree, layers))
+            .filter(|error| correct(error, tree, layers, rules))
             .count()
             > 0;
     }
-    let path = pointer::tokens(error.instance_path().as_str()).unwrap_or_default();
-    if tree.at(&path).is_some_and(|part| layers.covers(&part))
-        && let Some((Tree::Leaf { value, .. }, rest)) = tree.leaf_mut(&path)
-        && let Some((string, wanted)) = rest
-            .iter()
-            .try_fold(value, |value, token| part(value, token))
-            .zip(wanted(error))
-    {
-        *string = wanted;
-        return true;
+    let path = path_of(error);
+    if let Some(text) = original(error, tree) {
+        return replace(tree, &path, text, None);
     }
-    false
+    let Some(part) = tree.at(&path).filter(|part| layers.covers(part)) else {
+        return false;
+    };
+    let (Some(wanted), Some(text)) = (wanted(error), error.instance().as_str()) else {
+        return false;
+    };
+    // A word of YAML is no string of its own.
+    let word = part
+        .written()
+        .filter(|of| of.in_yaml_11().is_some())
+        .cloned();
+    replace(tree, &path, wanted, word.or(types::converted(text, rules)))
 }
 
-fn part<'v>(value: &'v mut Value, token: &str) -> Option<&'v mut Value> {
-    match value {
-        Value::List(items) => items.get_mut(pointer::index(token)?),
-        Value::Object(members) => members.get_mut(token),
-        _ => None,
-    }
+fn path_of(error: &ValidationError<'_>) -> Vec<String> {
+    pointer::tokens(error.instance_path().as_str()).unwrap_or_default()
+}
+
+/// Returns whether the path leads to a value.
+fn replace(tree: &mut Tree, path: &[String], new: Value, written: Option<Written>) -> bool {
+    let Some((
+        Tree::Leaf {
+            value, spelling, ..
+        },
+        rest,
+    )) = tree.leaf_mut(path)
+    else {
+        return false;
+    };
+    let Some(part) = (rest.iter()).try_fold(value, |value, token| value.part_mut(token)) else {
+        return false;
+    };
+    *part = new;
+    let spelling = spelling.get_or_insert_default().at_mut(rest);
+    spelling.scalar = written;
+    spelling.parts.clear();
+    true
 }
 
 /// Whether converting strings could end a violation.
 pub fn is_curable(error: &ValidationError<'_>) -> bool {
+    ends_by(error, &|error| wanted(error).is_some())
+}
+
+/// Whether a violation ends if those that have a cure get it.
+fn ends_by(error: &ValidationError<'_>, has_cure: &dyn Fn(&ValidationError<'_>) -> bool) -> bool {
     match error.kind() {
-        Kind::AnyOf { context } | Kind::OneOfNotValid { context } => {
-            context.iter().any(|errors| errors.iter().all(is_curable))
-        }
-        _ => wanted(error).is_some(),
+        Kind::AnyOf { context } | Kind::OneOfNotValid { context } => context
+            .iter()
+            .any(|errors| errors.iter().all(|error| ends_by(error, has_cure))),
+        _ => has_cure(error),
     }
 }
 
+/// The number or boolean that ends the violation of a string.
 fn wanted(error: &ValidationError<'_>) -> Option<Value> {
     let text = error.instance().as_str()?;
     let mut readings = types::number(text)
         .into_iter()
         .chain(types::boolean(text).map(Value::Bool));
-    readings.find(|reading| {
-        let has = |wanted| {
-            matches!(
-                (wanted, reading),
-                (JsonType::Boolean, Value::Bool(_))
-                    | (JsonType::Integer | JsonType::Number, Value::Number(_))
-            )
-        };
-        match error.kind() {
-            Kind::Type {
-                kind: TypeKind::Single(wanted),
-            } => has(*wanted),
-            Kind::Type {
-                kind: TypeKind::Multiple(wanted),
-            } => wanted.iter().any(has),
-            Kind::Constant { expected_value } => **expected_value == reading.to_json(),
-            Kind::Enum { options } => options
-                .as_array()
-                .is_some_and(|all| all.contains(&reading.to_json())),
-            _ => false,
-        }
-    })
+    readings.find(|reading| is_asked_for(error, reading))
+}
+
+/// The string that a value was made from, if that ends its violation.
+fn original(error: &ValidationError<'_>, tree: &Tree) -> Option<Value> {
+    let part = tree.at(&path_of(error))?;
+    let text = Value::String(part.written()?.original()?.to_owned());
+    is_asked_for(error, &text).then_some(text)
+}
+
+fn is_asked_for(error: &ValidationError<'_>, reading: &Value) -> bool {
+    let has = |wanted| {
+        matches!(
+            (wanted, reading),
+            (JsonType::Boolean, Value::Bool(_))
+                | (JsonType::Integer | JsonType::Number, Value::Number(_))
+                | (JsonType::String, Value::String(_))
+        )
+    };
+    match error.kind() {
+        Kind::Type {
+            kind: TypeKind::Single(wanted),
+        } => has(*wanted),
+        Kind::Type {
+            kind: TypeKind::Multiple(wanted),
+        } => wanted.iter().any(has),
+        Kind::Constant { expected_value } => **expected_value == reading.to_json(),
+        Kind::Enum { options } => options
+            .as_array()
+            .is_some_and(|all| all.contains(&reading.to_json())),
+        _ => false,
+    }
 }

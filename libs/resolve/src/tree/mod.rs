@@ -39,7 +39,7 @@ pub enum Tree {
     Leaf {
         /// The value.
         value: Value,
-        /// How a YAML document has written the value.
+        /// How its layer has written the value.
         spelling: Option<Box<Spelling>>,
         /// Whether the value came from a Secret.
         secret: bool,

@@ -55,7 +55,29 @@ impl Tree {
         whole
     }
 
-    /// How a YAML document has written this scalar.
+    /// Returns the value for a reader without types, which gets each string as its layer had it.
+    pub(crate) fn as_text(&self) -> Self {
+        let mut copy = self.clone();
+        copy.restore_strings();
+        copy
+    }
+
+    fn restore_strings(&mut self) {
+        match self {
+            Self::Object { members, own, .. } => {
+                let parts = members.values_mut().chain(own.as_deref_mut());
+                parts.for_each(Self::restore_strings);
+            }
+            Self::Leaf {
+                value,
+                spelling: Some(spelling),
+                ..
+            } => spelling.restore_strings(value),
+            Self::Leaf { .. } | Self::Deleted { .. } => {}
+        }
+    }
+
+    /// How its layer has written this scalar.
     pub(crate) fn written(&self) -> Option<&Written> {
         match self {
             Self::Leaf { spelling, .. } => spelling.as_ref()?.scalar.as_ref(),

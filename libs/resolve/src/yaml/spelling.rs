@@ -2,7 +2,7 @@
 //!
 //! Readers tell `404` from `"404"` and `${PORT}` from `"${PORT}"`, and some read `1.360` as text.
 //! So a YAML file gets each scalar as its YAML layer had it. Schemas, rules and templates see only
-//! the value.
+//! the value. A string that was given a type keeps its text here too.
 
 use std::collections::BTreeMap;
 
@@ -36,9 +36,21 @@ pub enum Written {
     Omitted,
     /// Not at all, in a document for Spring Boot, which reads that as an empty string.
     OmittedText,
+    /// As this string, which has taken the type of an earlier value or of the schema.
+    Converted(Box<str>),
+    /// As this string, which is a boolean only because some layer of text has `true` or `false`.
+    Guessed(Box<str>),
 }
 
 impl Written {
+    /// The string that the value was made from.
+    pub(crate) fn original(&self) -> Option<&str> {
+        match self {
+            Self::Converted(text) | Self::Guessed(text) => Some(text),
+            _ => None,
+        }
+    }
+
     /// Whether nothing was written.
     #[must_use]
     pub const fn is_omitted(&self) -> bool {
@@ -138,6 +150,30 @@ impl Spelling {
     #[must_use]
     pub fn at(&self, tokens: &[String]) -> &Self {
         tokens.iter().fold(self, |outer, token| outer.part(token))
+    }
+
+    /// Returns the spelling at a pointer's tokens, to change it.
+    pub(crate) fn at_mut(&mut self, tokens: &[String]) -> &mut Self {
+        tokens.iter().fold(self, |outer, token| {
+            outer.parts.entry(token.clone()).or_default()
+        })
+    }
+
+    /// The digits of a number that was made from a string, in the syntax of JSON.
+    pub(crate) fn digits(&self) -> Option<&str> {
+        self.scalar.as_ref()?.original().map(str::trim)
+    }
+
+    /// Turns each part of a value that was made from a string into that string again.
+    pub(crate) fn restore_strings(&self, value: &mut Value) {
+        if let Some(text) = self.scalar.as_ref().and_then(Written::original) {
+            *value = Value::String(text.to_owned());
+        }
+        for (token, spelling) in &self.parts {
+            if let Some(part) = value.part_mut(token) {
+                spelling.restore_strings(part);
+            }
+        }
     }
 
     /// Whether a part of the value is a string that YAML 1.1 reads as a boolean or a number.

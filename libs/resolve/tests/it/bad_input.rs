@@ -316,7 +316,8 @@ fn oversized_provenance_is_dropped() {
     assert!(!bundle.provenance.is_empty());
     let keys: String = (0..40_000).map(|i| format!("k{i:05}: {i}\n")).collect();
     let bundle = document("v.yaml", &keys).resolve(&keyed("v.yaml")).unwrap();
-    assert!(bundle.provenance.is_empty() && bundle.size() < 1 << 20);
+    assert_eq!(bundle.provenance, br#"{"mergeRules":3}"#);
+    assert!(bundle.size() < 1 << 20);
 }
 
 const SHARED: &str = "{sharedWith: [shop], layers: [{name: base, inline: {a: 1}}, {name: creds, secretRef: {name: s}}]}";
@@ -596,4 +597,68 @@ fn long_keys_count_for_each_value_below() {
     let members: String = (0..30_000).map(|i| format!("  c{i}: 1\n")).collect();
     let text = format!("? {}\n:\n{members}", "k".repeat(500_000));
     document("v.yaml", &text).assert_rejected(&keyed("v.yaml"), SourceInvalid, &["too large"]);
+}
+
+#[test]
+fn a_chain_beyond_the_limit_names_the_limit() {
+    let chain = |hops: usize, fields: &str| {
+        let spec = |n: usize| match n {
+            0 => "{}".to_owned(),
+            _ => format!(
+                "layers: [{{name: a, configRef: {{name: c{}, {fields}}}}}]",
+                n - 1
+            ),
+        };
+        let all = (0..hops).fold(TestSources::default(), |all, n| {
+            all.config("shop", &format!("c{n}"), &spec(n))
+        });
+        // As in the operator and the plugin, the snapshot has only what was asked for.
+        let (root, mut fetched) = (crate::support::config(&spec(hops)), TestSources::default());
+        while let Some(next) = quorate_resolve::required(&root, &fetched.0).pop_first() {
+            let config = all.0.configs[&next].clone();
+            fetched.0.configs.insert(next, config);
+        }
+        (fetched, spec(hops))
+    };
+    for fields in ["", "optional: true"] {
+        let (sources, spec) = chain(8, fields);
+        assert!(sources.resolve(&spec).is_ok());
+        let (sources, spec) = chain(9, fields);
+        sources.assert_rejected(&spec, ReferenceTooDeep, &["9 hops", "at most 8"]);
+    }
+}
+
+#[test]
+fn a_rule_that_cannot_be_evaluated_dumps_no_value() {
+    for rule in [
+        "self.text > self.n",
+        "self.text + self.map == 1",
+        "self.n / 0 == 1",
+        "self.n % 0 == 1",
+        "self.n * 9223372036854775807 > 0",
+        "self.list[5] == 1",
+        "self.list[self.map] == 1",
+        "self.map[self.list] == 1",
+        "self.n.startsWith('a')",
+        "size(self.n) == 1",
+        "int(self.map) == 1",
+        "int(self.text) == 1",
+        "self.n.all(x, x)",
+        "{self.map: 1} == {}",
+        "{self.n: 1, self.n: 2} == {}",
+        "self.n && true",
+        "-self.text == 1",
+        "self.text in self.n",
+        "self.list.x == 1",
+        "max(self.text, self.n) == 1",
+    ] {
+        let spec = format!(
+            "{{layers: [{{name: l, inline: {{text: a, n: 5, list: [1], map: {{k: v}}}}}}], \
+             validation: {{rules: [{{rule: {rule:?}}}]}}}}"
+        );
+        let problem = TestSources::default().problem(&spec).to_string();
+        for dump in ["String(", "Int(", "Map(", "List(", "Map {"] {
+            assert!(!problem.contains(dump), "{rule}: {problem}");
+        }
+    }
 }

@@ -29,6 +29,7 @@ mod sharing;
 mod spelling;
 mod support;
 mod templates;
+mod text_layers;
 mod unknown;
 mod values;
 mod whole_files;

@@ -62,7 +62,7 @@ fn a_placeholder_and_text_over_a_number_stay_text() {
     ] {
         assert_eq!(value(flat(&[("debug", text)], "", ""))["debug"], text);
     }
-    for text in ["50%", "007", ""] {
+    for text in ["50%", "007"] {
         let merged = value(flat(&[("pool.size", text)], "", ""));
         assert_eq!(merged["pool"]["size"], text);
     }

@@ -134,7 +134,7 @@ fn provenance_names_winner_and_overridden() {
     assert_eq!(
         String::from_utf8(bundle.provenance).unwrap(),
         "{\"layers\":[\"base\",\"platform/base\",\"platform/more\",\"last\",\"after\"],\"leaves\":{\"/a\":[2,1,0],\
-         \"/b\":[1],\"/e\":[3],\"/o/n\":[4,3,0],\"/x\":[0]},\"deleted\":{\"/y\":[3,1]},\"mergeRules\":2}",
+         \"/b\":[1],\"/e\":[3],\"/o/n\":[4,3,0],\"/x\":[0]},\"deleted\":{\"/y\":[3,1]},\"mergeRules\":3}",
     );
 }
 

@@ -39,7 +39,7 @@ pub async fn upgrade() {
     let (old, new) = (Path::new(old.trim()), &new_build());
     let cluster = Cluster::start().await.unwrap();
     let env = TestEnv::new(&cluster);
-    let old_chart = unpack(&env, "178283b");
+    let old_chart = unpack(&env.path(""), "178283b");
     deploy(&cluster, &old_chart, "--set=operator.replicas=3").unwrap();
     let mut old_operator = operator(&env, old).await;
     env.apply(&config(&env, 1, SPEC));

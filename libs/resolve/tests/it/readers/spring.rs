@@ -72,6 +72,10 @@ fn spring_binds_the_same_or_there_is_a_warning() {
         if path != "f.yaml" && pair[0] != pair[1] && sources.resolve(&spec).is_err() {
             continue;
         }
+        // YAML refuses text over a list.
+        if path == "f.yaml" && pair[1] == &"app.hosts=a@,b@" && sources.resolve(&spec).is_err() {
+            continue;
+        }
         let merged = [(path.to_owned(), sources.file(&spec, path))];
         for files in [&layers[..], &merged] {
             let folder = root.join(format!("{}-{}", cases.len(), files.len()));
