@@ -182,6 +182,8 @@ async fn the_failed_edit_of_somebody_else_fails_no_release() {
     report(env, &new_pod(env, "web", &[&first]).await, false);
     until_verdict(env, ("deployment", "web"), Some("RolledBack")).await;
     release.deploy("good", "").unwrap();
+    release.deploy("better", "").unwrap();
+    assert!(release.all_run("better"));
 
     let removal = Command::new(cluster.kubectl_path())
         .args([

@@ -3,59 +3,74 @@
 //! Helm answers only for what its release has brought. A change that somebody else has made, or an
 //! outage, must not fail the deploy that may be the cure.
 
-use quorate_crds::{ChangeOutcome, WorkloadChange, WorkloadKind, WorkloadState as State};
+use quorate_crds::{ChangeOutcome, RestartState, WorkloadChange, WorkloadKind};
 
 use super::Facts;
 use crate::{
     decide::{ApplyOutcome, BlockReason, delivery::halt},
     observed::{Answer, Tool},
     status::{
-        ConditionSet,
+        ConditionSet, LackingSource,
         account::{About, Reading},
     },
 };
 
-/// `change` is the one that the reading is about.
+/// For how many seconds the first pod of a template is awaited. Pods without copies never show
+/// their content.
+const FIRST_POD: u64 = 60;
+
+/// `newest` is the last change of the workload.
 pub(super) fn answer(
     facts: &Facts<'_>,
     reading: &Reading,
-    change: Option<&WorkloadChange>,
+    newest: Option<&WorkloadChange>,
     conditions: &ConditionSet,
 ) -> Option<Answer> {
-    let own = facts.findings.awaiting_release.as_ref()?;
-    let lacks_own_change = facts.lacking().any(|of| own.contains(&of.source));
-    let is_about_own_change = change.is_some_and(|change| {
+    let (workload, own) = (facts.workload, facts.findings.awaiting_release.as_ref()?);
+    let lacking = || facts.lacking().filter(|of| own.contains(&of.source));
+    let waits_by_itself =
+        |of: &LackingSource| of.hold.as_ref().is_some_and(|hold| !hold.is_lasting());
+    let is_newest_own = newest.is_some_and(|change| {
         let is_changed = |name: String| change.sources.iter().any(|source| source.name == name);
         change.outcome != ChangeOutcome::First
             && own.iter().map(ToString::to_string).any(is_changed)
     });
-    let is_concerned = lacks_own_change || is_about_own_change;
+    // Somebody else's edit may have joined the trial of the release's change.
+    let was_waiting = workload.state.marks.signal.is_some();
+    let is_concerned = is_newest_own || was_waiting;
+
     // Only the run after a publication knows which changes the pods lack, and only the first pod of
     // a template shows which content that template has brought.
-    let workload = facts.workload;
     let awaits_first_pod = facts.replaces_pods()
         && workload.current().is_none_or(|of| of.content.is_none())
+        && facts.inputs.seconds_since(workload.template_seen_at) < FIRST_POD
         && !facts.findings.is_template_refused;
     if awaits_first_pod || matches!(facts.outcome, ApplyOutcome::Published { .. }) {
-        let was_waiting = workload.state.marks.signal.is_some();
-        return (is_concerned || was_waiting).then_some(Answer::Wait);
+        return (is_concerned || lacking().next().is_some()).then_some(Answer::Wait);
     }
+
+    // A halt leaves the first pods time to recover, before the release counts as failed.
+    let failure = halt::failure(facts.head, facts.inputs);
+    let may_recover = workload.can_halt() && failure.is_some_and(|of| of.told_at.is_none());
     let has_failed_trial = reading.about == About::Current
         && matches!(
             facts.outcome,
             ApplyOutcome::Blocked(BlockReason::Kept(_) | BlockReason::NoGoodRevision(_))
         );
-    // A halt leaves the first pods time to recover, before the release counts as failed.
-    let failure = halt::failure(facts.head, facts.inputs);
-    let may_recover = workload.can_halt() && failure.is_some_and(|of| of.told_at.is_none());
-    let is_under_way = conditions.reconciling
-        && facts.replaces_pods()
-        && (reading.state != State::Waiting || reading.advice.is_none());
-    if conditions.stalled && (lacks_own_change || has_failed_trial) && !may_recover {
-        Some(Answer::Fail)
-    } else {
-        (is_concerned && (is_under_way || may_recover)).then_some(Answer::Wait)
+    let is_stuck = lacking().any(|of| !waits_by_itself(of));
+    if conditions.stalled && (is_stuck || has_failed_trial) && !may_recover {
+        return Some(Answer::Fail);
     }
+
+    let is_restarting = facts.restart.is_some_and(|restart| {
+        matches!(
+            restart.state,
+            RestartState::Pending | RestartState::Restarting
+        )
+    });
+    let is_on_its_way =
+        lacking().next().is_some() || (is_concerned && (facts.is_baking() || is_restarting));
+    (is_on_its_way && facts.replaces_pods()).then_some(Answer::Wait)
 }
 
 /// Says so if Helm has reported success for a change that was then rolled back.

@@ -140,7 +140,12 @@ impl Facts<'_> {
         let told = told.with_stall(&self.config.spec, has_later_change);
         Told {
             is_pending: is_change && self.goes_on_by_itself(&reading),
-            answer: helm::answer(self, &reading, subject, &told.conditions),
+            answer: helm::answer(
+                self,
+                &reading,
+                told.account.changes().first(),
+                &told.conditions,
+            ),
             ..told
         }
     }
