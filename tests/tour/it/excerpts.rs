@@ -24,7 +24,8 @@ fn shown_code_is_that_of_the_examples() {
     }
 }
 
-/// Whether a text lists the account `default` under `serviceAccounts`, in any style of YAML or JSON.
+/// Whether a text lists the account `default` under `serviceAccounts`, in any style of YAML or
+/// JSON.
 fn admits_the_default_account(text: &str) -> bool {
     text.split("serviceAccounts").skip(1).any(|rest| {
         let Some(rest) = rest.trim_start_matches('"').strip_prefix(':') else {
@@ -70,17 +71,24 @@ fn no_example_gives_the_default_account_access() {
     }
 }
 
-/// Whether a row's figures are all in the section of the benchmarks to which it links.
+/// A figure such as `31,900`, rounded to two digits.
+fn rounded(word: &str) -> Option<String> {
+    let figure: f64 = word.replace(',', "").parse().ok()?;
+    Some(format!("{figure:.1e}"))
+}
+
+/// Whether a row's figures are all in the section of the benchmarks to which it links, to two
+/// digits.
 fn is_measured(row: &str) -> bool {
     let (_, link) = row.split_once("benchmarks.md#").unwrap();
     let (anchor, cells) = link.split_once(')').unwrap();
     let benchmarks = page("docs/benchmarks.md").to_lowercase();
     let section = section(&benchmarks, &anchor.replace('-', " ")).unwrap();
-    let measured: Vec<_> = section.split([' ', '*']).collect();
+    let measured: Vec<_> = section.split([' ', '*']).filter_map(rounded).collect();
     let mut figures = cells
         .split(' ')
         .filter(|word| word.starts_with(char::is_numeric));
-    figures.all(|figure| measured.contains(&figure))
+    figures.all(|figure| rounded(figure).is_some_and(|figure| measured.contains(&figure)))
 }
 
 #[test]
@@ -94,7 +102,7 @@ fn the_readme_has_the_figures_of_the_benchmarks() {
     for row in &rows {
         assert!(is_measured(row), "copy from docs/benchmarks.md: {row}");
     }
-    assert!(!is_measured(&format!("{} 1.2345 ms", rows[0])));
+    assert!(!is_measured(&format!("{} 1,234,567 ms", rows[0])));
 }
 
 #[test]
