@@ -86,6 +86,8 @@ async fn install_from(chart: &Path) -> Fixture {
         "-n",
         SYSTEM,
         "--create-namespace",
+        // The cluster has the current CRDs already.
+        "--force-conflicts",
         &values,
     ])
     .unwrap();

@@ -54,8 +54,8 @@ impl Screening<'_> {
         Ok(resolved)
     }
 
-    /// Earlier rules go on if they give known files, because a trial, a rollback and an undo know
-    /// their content by its hash.
+    /// Earlier rules go on if they give the files of a trial, a rollback or an earlier revision,
+    /// which are known by their hash.
     async fn after_edit(
         &mut self,
         snapshot: &HeadSnapshot,
@@ -71,7 +71,9 @@ impl Screening<'_> {
         let oldest = published.rules.earlier().pop();
         for rules in Rules::EARLIER.into_iter().filter(|of| Some(*of) >= oldest) {
             let earlier = self.resolve(snapshot, rules).await?;
-            if is_known(&earlier) {
+            let is_published =
+                (earlier.as_ref()).is_ok_and(|(of, _)| of.hash == published.head.hash);
+            if is_known(&earlier) && !is_published {
                 self.warn_of_next_edit(current.as_ref().err());
                 return Ok(earlier);
             }
