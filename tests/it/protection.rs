@@ -75,8 +75,8 @@ async fn install_from(chart: &Path) -> Fixture {
     let cluster = Cluster::start_with_controllers().await.unwrap();
     let (chart, port) = (chart.display().to_string(), ports::reserve(1).unwrap()[0]);
     let values = format!(
-        "--set=outputs.enabled=true,volumeRefresh.enabled=true,injection.webhook.port={port},\
-         policies.replicaIdentity.exemptUsers[0]=admin"
+        "--set=protection.enabled=true,outputs.enabled=true,volumeRefresh.enabled=true,\
+         injection.webhook.port={port},policies.replicaIdentity.exemptUsers[0]=admin"
     );
     let helm = Helm::new(Some(&cluster.kubeconfig(0))).unwrap();
     helm.run(&[
