@@ -49,11 +49,13 @@ async fn no_config_is_green_while_the_operator_has_no_pod() {
     // It changes the installation, so it has its own.
     let fixture = install().await;
     let env = namespace(&fixture.cluster);
+    report_operators(&fixture.cluster, 1);
     start(&env, "files: [{path: app, format: Yaml}]");
     for (operators, code, part) in [(0, 4, "state unknown"), (1, 0, "up to date")] {
         report_operators(&fixture.cluster, operators);
         plugin(&env, "status web --exit-code").says(code, part);
         plugin(&env, "status --exit-code").says(code, "web");
+        plugin(&env, "watch web --timeout 5s").says(code, "");
     }
 }
 

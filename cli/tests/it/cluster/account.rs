@@ -29,6 +29,10 @@ async fn watch_does_not_judge_by_the_verdict_from_before_a_retry() {
         &first,
         &["Progressing: Quorate has yet to answer the last command"],
     );
+    let status = json!({"status": {"replicas": 3, "readyReplicas": 3}});
+    env.kubectl(&format!(
+        "patch deployment/front --subresource=status --type=merge -p {status}"
+    ));
     env.set_phase("Published", true).await;
     env.set_account("stable").await;
     assert_contains(&lines.next_line().await.unwrap().unwrap(), &["Ready: "]);

@@ -21,7 +21,8 @@ fn without_chance(value: &mut Value) {
         }
         Value::Array(items) => items.iter_mut().for_each(without_chance),
         Value::Object(members) => {
-            members.retain(|key, _| !["observedSources", "changedBy"].contains(&key.as_str()));
+            let varying = ["observedSources", "refusedSources", "changedBy"];
+            members.retain(|key, _| !varying.contains(&key.as_str()));
             // The digest of an edit follows that of the inputs, and has a random salt.
             if let Some(Value::String(digests)) = members.get_mut("template") {
                 digests.truncate(16);
