@@ -69,7 +69,21 @@ async fn fixture_alone() -> OwnedRwLockWriteGuard<Fixture> {
 }
 
 async fn install() -> Fixture {
-    install_from(&chart()).await
+    let fixture = install_from(&chart()).await;
+    // The plugin reports no success while the operator's Deployment has no ready pod.
+    let cluster = &fixture.cluster;
+    let pod = wait_for("a pod of the operator", || async {
+        let pods = cluster.list("pod", SYSTEM).unwrap();
+        let is_operator = |pod: &Value| name_of(pod).starts_with("quorate-operator-");
+        pods.into_iter().find(is_operator).ok_or_else(String::new)
+    });
+    let pod = pod.await.unwrap();
+    let path = format!("/api/v1/namespaces/{SYSTEM}/pods/{}/status", name_of(&pod));
+    let ready =
+        json!({"type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+    let status = json!({"status": {"phase": "Running", "conditions": [ready]}});
+    cluster.merge(&path, &status).unwrap();
+    fixture
 }
 
 async fn install_from(chart: &Path) -> Fixture {
