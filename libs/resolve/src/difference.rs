@@ -109,8 +109,8 @@ pub fn unvalidated(config: &DistributedConfig) -> [DistributedConfig; 2] {
     [with_schema, bare]
 }
 
-/// The pointers of the values that a rendered file gets differently from two merged values. The keys
-/// of a Secret's document are left out.
+/// The pointers of the values that a rendered file gets differently from two merged values. The
+/// keys of a Secret's document are left out.
 #[must_use]
 pub fn keys_in_file(file: &File, trees: [&Tree; 2]) -> Vec<String> {
     let as_written = |leaf: &Tree| {

@@ -24,7 +24,8 @@ fn shown_code_is_that_of_the_examples() {
     }
 }
 
-/// Whether a text lists the account `default` under `serviceAccounts`, in any style of YAML or JSON.
+/// Whether a text lists the account `default` under `serviceAccounts`, in any style of YAML or
+/// JSON.
 fn admits_the_default_account(text: &str) -> bool {
     text.split("serviceAccounts").skip(1).any(|rest| {
         let Some(rest) = rest.trim_start_matches('"').strip_prefix(':') else {

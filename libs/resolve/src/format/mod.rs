@@ -101,8 +101,8 @@ fn of_path(path: &str) -> Format {
 }
 
 /// Writes a value. Readers of YAML, JSON and TOML get the same value; those of properties and env
-/// get its scalars as strings. A string that was given a type keeps its spelling in a format without
-/// types, and its digits in the others.
+/// get its scalars as strings. A string that was given a type keeps its spelling in a format
+/// without types, and its digits in the others.
 ///
 /// # Errors
 /// What the format or one of its readers cannot represent.
