@@ -15,7 +15,7 @@ use kube::{
     Api, Client, Resource, ResourceExt,
     api::{LogParams, ObjectMeta, PostParams},
 };
-use quorate_client::{ApiError, found};
+use quorate_client::{ApiError, describe, found};
 use quorate_crds::{DistributedConfig, head::Head, names};
 use quorate_judge::{
     Key,
@@ -236,7 +236,7 @@ impl Keeper {
             Ok(log)
         };
         let log = match timeout(LOG_TIME_LIMIT, read).await {
-            Ok(read) => read.map_err(|error| error.to_string()),
+            Ok(read) => read.map_err(|error| describe(&error)),
             Err(error) => Err(error.to_string()),
         };
         let log = log.unwrap_or_else(|problem| {

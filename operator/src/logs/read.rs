@@ -5,6 +5,7 @@ use std::{future::Future, time::Duration};
 use futures::AsyncReadExt;
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, api::LogParams};
+use quorate_client::describe;
 use quorate_judge::Key;
 use quorate_logs::Request;
 use tokio::{sync::Semaphore, time::timeout};
@@ -80,7 +81,7 @@ impl<'a> Reader<'a> {
     ) -> Option<T> {
         let problem = match timeout(TIME_LIMIT, Box::pin(call)).await {
             Ok(Ok(answer)) => return Some(answer),
-            Ok(Err(error)) => error.to_string(),
+            Ok(Err(error)) => describe(&error),
             Err(error) => error.to_string(),
         };
         tracing::debug!(config = %self.key, pod, problem, "the log of a pod cannot be read");
