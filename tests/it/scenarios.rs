@@ -160,7 +160,7 @@ async fn a_config_is_published_validated_and_pinned() {
     .unwrap();
     let message = env.reason("web", "PinnedRevisionGone").await;
     assert!(
-        message.contains("revision 77") && message.contains("[1, 2, 3]"),
+        message.contains("revision 77") && message.contains("has 1, 2, 3"),
         "{message}"
     );
 

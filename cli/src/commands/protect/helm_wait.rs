@@ -10,7 +10,7 @@ use crate::{
     installation::major_minor,
 };
 
-/// The first Kubernetes whose StatefulSets keep the conditions of others.
+/// The first Kubernetes in which a StatefulSet keeps the conditions of others.
 const KEEPS_CONDITIONS: (u32, u32) = (1, 37);
 
 /// `spec` is that of the config which the annotations stand for.
