@@ -1,6 +1,6 @@
 //! An upgrade changes no file of a config that is held, rolled back, at rest or dependent.
 
-use std::path::Path;
+use std::{path::Path, time::Duration};
 
 use quorate_harness::test_env::TestEnv;
 use serde_json::{Value, json};
@@ -69,6 +69,7 @@ async fn upgrade(old: &Path, stores_inputs: bool) {
     let env = &shop.env;
     let running = shop.operator(old).await;
     prepare(&shop).await;
+    let end_of_edit = tokio::time::Instant::now() + Duration::from_secs(6);
     drop(running);
     let named = shop.check("");
     let difference = "gives other values in f.json (/mock)";
@@ -109,6 +110,8 @@ async fn upgrade(old: &Path, stores_inputs: bool) {
 
     // Neither a restart nor a password ends the hold, or brings the new rules.
     drop(running);
+    // A password that is written within five seconds of an edit is a part of it.
+    tokio::time::sleep_until(end_of_edit).await;
     set_password(env, "second");
     let _running = shop.operator(&new_build()).await;
     let (_, rest) = shop.ready_with("resting", "second").await;
