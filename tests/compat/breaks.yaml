@@ -1,4 +1,7 @@
 # What this checkout breaks on purpose since the latest release, and new rules that break nothing.
 # docs/development/compatibility.md explains both lists.
-breaks: []
+breaks:
+- step: and the lists give the same outcome
+  findings:
+  - '* output `status*` *outcome: value is now "InProgress"'
 harmless: []
