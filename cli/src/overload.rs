@@ -1,12 +1,8 @@
-//! Repeats the calls that an overloaded API server has turned away, as kubectl does. A 429 says
-//! that the call had no effect, so that is safe for writes too.
+//! Repeats the calls that an overloaded API server has turned away, as kubectl does.
 
 use std::time::Duration;
 
-use http::{Request, StatusCode, header::RETRY_AFTER};
-use kube::{Client, client::Body};
-use tokio::time::sleep;
-use tower::service_fn;
+use kube::Client;
 
 /// How often a call is repeated. It is the number of client-go.
 const RETRIES: usize = 10;
@@ -25,33 +21,16 @@ pub async fn repeating<T>(patience: Duration, call: impl Future<Output = T>) -> 
 /// Returns a client that repeats the calls within [`repeating`].
 #[must_use]
 pub fn client(client: Client) -> Client {
-    let namespace = client.default_namespace().to_owned();
-    let service = service_fn(move |request: Request<Body>| {
-        let client = client.clone();
-        async move {
-            let Ok(mut patience) = PATIENCE.try_with(|patience| *patience) else {
-                return client.send(request).await;
-            };
-            let (parts, body) = request.into_parts();
-            let body = body.collect_bytes().await?;
-            let send = || client.send(Request::from_parts(parts.clone(), body.to_vec().into()));
-            for _ in 0..RETRIES {
-                let response = send().await?;
-                let header = response.headers().get(RETRY_AFTER);
-                let seconds = header.and_then(|value| value.to_str().ok()?.parse().ok());
-                let is_refused = response.status() == StatusCode::TOO_MANY_REQUESTS;
-                match seconds.map(Duration::from_secs) {
-                    Some(wait) if is_refused && wait < patience => {
-                        patience = patience.saturating_sub(wait);
-                        sleep(wait).await;
-                    }
-                    _ => return Ok(response),
-                }
-            }
-            send().await
+    quorate_client::repeating_throttled(client, || {
+        let mut patience = PATIENCE.try_with(|patience| *patience).unwrap_or_default();
+        let mut retries = 0..RETRIES;
+        move |asked: Option<Duration>| {
+            retries.next()?;
+            let pause = asked.filter(|pause| *pause < patience)?;
+            patience = patience.saturating_sub(pause);
+            Some(pause)
         }
-    });
-    Client::new(service, namespace)
+    })
 }
 
 #[cfg(test)]
@@ -64,7 +43,9 @@ mod tests {
         },
     };
 
-    use http::Response;
+    use http::{Request, Response, header::RETRY_AFTER};
+    use kube::client::Body;
+    use tower::service_fn;
 
     use super::*;
     use crate::cluster::call;

@@ -36,6 +36,7 @@ mod retry_after;
 mod roles;
 mod scanner;
 mod splitter;
+mod throttling;
 mod watch;
 mod wrap;
 
@@ -55,5 +56,6 @@ pub use raw::{MAX_OBJECT_WEIGHT, Raw, Unreadable, weight_of};
 pub use retry_after::requested_delay;
 pub use roles::role_advice;
 pub use scanner::Scanner;
+pub use throttling::repeating_throttled;
 pub use watch::{is_watch, watch, watch_more};
 pub use wrap::wrap;

@@ -5,45 +5,26 @@
 
 use std::time::Duration;
 
-use http::{Request, StatusCode};
-use kube::{Client, client::Body};
-use tokio::time::sleep;
-use tower::service_fn;
+use kube::Client;
 
 /// The pauses between the attempts, in milliseconds.
 const PAUSES: [u64; 6] = [100, 300, 700, 1000, 1000, 1000];
 
-/// A client that repeats such calls. The API server has not carried them out, so that is safe for
-/// writes too.
+/// A client that repeats such calls.
 pub(super) fn with_retries(client: Client) -> Client {
-    let namespace = client.default_namespace().to_owned();
-    let service = service_fn(move |request: Request<Body>| {
-        let client = client.clone();
-        async move {
-            let (parts, body) = request.into_parts();
-            let (body, mut pauses) = (body.collect_bytes().await?, PAUSES.into_iter());
-            loop {
-                let response = client
-                    .send(Request::from_parts(parts.clone(), body.clone().into()))
-                    .await?;
-                match pauses
-                    .next()
-                    .filter(|_| response.status() == StatusCode::TOO_MANY_REQUESTS)
-                {
-                    Some(pause) => sleep(Duration::from_millis(pause)).await,
-                    None => return Ok::<_, kube::Error>(response),
-                }
-            }
-        }
-    });
-    Client::new(service, namespace)
+    quorate_client::repeating_throttled(client, || {
+        let mut pauses = PAUSES.into_iter();
+        move |_: Option<Duration>| pauses.next().map(Duration::from_millis)
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use std::convert::Infallible;
 
-    use http::Response;
+    use http::{Request, Response};
+    use kube::client::Body;
+    use tower::service_fn;
 
     use super::*;
 
