@@ -21,6 +21,7 @@ pub mod neighbours;
 pub mod parameters;
 pub mod platform;
 pub mod problems;
+pub mod quantity;
 pub mod request;
 mod resources;
 pub mod sidecar;

@@ -10,6 +10,7 @@ use regex::Regex;
 
 use super::{
     annotations, companion, files, hooks, locks, platform,
+    quantity::thousandths,
     request::{InjectionProblem, PREFIX, Request},
     volumes,
 };
@@ -82,7 +83,7 @@ fn quantities(request: &Request<'_>) -> Vec<InjectionProblem> {
     ];
     let is_above = |(less, more): &(&str, &str)| {
         let (less, more) = (request.setting(less), request.setting(more));
-        !less.is_empty() && !more.is_empty() && milli(less) > milli(more)
+        !less.is_empty() && !more.is_empty() && thousandths(less) > thousandths(more)
     };
     let above = pairs.into_iter().filter(is_above);
     above
@@ -196,49 +197,4 @@ pub fn matches(text: &str, pattern: &str) -> bool {
             .or_insert_with(|| Regex::new(pattern).ok());
         regex.as_ref().is_some_and(|regex| regex.is_match(text))
     })
-}
-
-/// Converts a quantity to thousandths.
-fn milli(quantity: &str) -> u128 {
-    let units = [
-        ("Ki", 1 << 10),
-        ("Mi", 1 << 20),
-        ("Gi", 1 << 30),
-        ("k", 1000),
-        ("M", 1_000_000),
-        ("G", 1_000_000_000),
-    ];
-    if let Some(digits) = quantity.strip_suffix('m') {
-        return digits.parse().unwrap_or_default();
-    }
-    let found = units
-        .iter()
-        .find_map(|(unit, factor)| Some((quantity.strip_suffix(unit)?, *factor)));
-    let (number, factor) = found.unwrap_or((quantity, 1));
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let thousandths = format!("{fraction:0<3}")
-        .parse::<u128>()
-        .unwrap_or_default();
-    (whole.parse::<u128>().unwrap_or_default() * 1000 + thousandths) * factor
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn quantities_compare_by_value() {
-        let rising = [
-            "1m", "999m", "1", "1.5", "2", "1k", "1Ki", "1500k", "1536Ki", "2M", "2Mi", "1G", "1Gi",
-        ];
-        assert!(
-            rising
-                .windows(2)
-                .all(|pair| milli(pair[0]) < milli(pair[1]))
-        );
-        assert_eq!(
-            (milli("0.5"), milli("1024Ki")),
-            (milli("500m"), milli("1Mi"))
-        );
-    }
 }

@@ -97,7 +97,7 @@ fn keeps_class(request: &Request<'_>) -> bool {
 }
 
 fn amount(quantity: &str) -> f64 {
-    thousandths(&quantity.into()).unwrap_or_default()
+    super::quantity::thousandths(quantity).unwrap_or_default()
 }
 
 /// Returns the resources whose limit for the whole pod must be set to their request. The API server
@@ -151,20 +151,12 @@ fn is_guaranteed(request: &Request<'_>) -> bool {
     containers.all(|one| NAMES.iter().all(|name| is_fixed(&one["resources"], name)))
 }
 
-/// Reads a quantity in any of the forms that a manifest may have.
+/// Reads a quantity, which a manifest may also give as a number.
 fn thousandths(quantity: &Value) -> Option<f64> {
-    let Some(text) = quantity.as_str() else {
-        return Some(quantity.as_f64()? * 1e3);
-    };
-    let binary = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"].into_iter().zip(1..);
-    let decimal = ["n", "u", "m"].into_iter().zip(-3..);
-    let decimal = decimal.chain(["k", "M", "G", "T", "P", "E"].into_iter().zip(1..));
-    let (number, factor) = binary
-        .map(|(unit, power)| (unit, 1024_f64.powi(power)))
-        .chain(decimal.map(|(unit, power)| (unit, 1000_f64.powi(power))))
-        .find_map(|(unit, factor)| Some((text.strip_suffix(unit)?, factor)))
-        .unwrap_or((text, 1.0));
-    Some(number.parse::<f64>().ok()? * factor * 1e3)
+    match quantity.as_str() {
+        Some(text) => super::quantity::thousandths(text),
+        None => Some(quantity.as_f64()? * 1e3),
+    }
 }
 
 fn to_value(amounts: [Amounts<'_>; 2]) -> Value {

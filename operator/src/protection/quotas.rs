@@ -3,6 +3,7 @@
 use k8s_openapi::api::core::v1::{ResourceQuota, ResourceQuotaStatus};
 use kube::{Api, Client, api::ListParams};
 use quorate_client::ApiError;
+use quorate_injection::quantity::thousandths;
 use quorate_judge::observed::ObservedWorkload;
 
 use crate::api::call;
@@ -66,9 +67,10 @@ fn free(status: &ResourceQuotaStatus, name: &str) -> Option<i64> {
 }
 
 /// Reads a count. The API server writes thousands with a suffix.
+#[allow(
+    clippy::cast_possible_truncation,
+    reason = "the cast saturates, and counts are whole"
+)]
 fn number(quantity: &str) -> Option<i64> {
-    match quantity.strip_suffix('k') {
-        Some(thousands) => thousands.parse::<i64>().ok()?.checked_mul(1000),
-        None => quantity.parse().ok(),
-    }
+    Some((thousandths(quantity)? / 1e3) as i64)
 }
