@@ -6,6 +6,7 @@
 use std::{fmt::Write as _, io::IsTerminal};
 
 use jiff::Timestamp;
+use unicode_width::UnicodeWidthStr;
 
 use crate::options::Color;
 
@@ -160,10 +161,10 @@ pub fn table(style: Style, head: &[&str], rows: &[Vec<Cell>]) -> String {
         let cells = rows
             .iter()
             .filter_map(|row| row.get(column))
-            .map(|cell| cell.text.chars().count())
+            .map(|cell| cell.text.width())
             .filter(|chars| *chars <= MAX_COLUMN_CHARS);
         cells
-            .chain(head.get(column).map(|title| title.chars().count()))
+            .chain(head.get(column).map(|title| title.width()))
             .max()
             .unwrap_or_default()
     };
@@ -179,7 +180,7 @@ pub fn table(style: Style, head: &[&str], rows: &[Vec<Cell>]) -> String {
                 .tone
                 .map_or_else(|| cell.text.clone(), |tone| style.paint(tone, &cell.text));
             if column + 1 < row.len() {
-                let used = cell.text.chars().count();
+                let used = cell.text.width();
                 text += &" ".repeat(
                     widths
                         .get(column)
@@ -285,7 +286,7 @@ impl Fields {
         let width = self
             .0
             .iter()
-            .map(|(name, _)| name.chars().count())
+            .map(|(name, _)| name.width())
             .max()
             .unwrap_or_default()
             + 1;
@@ -298,7 +299,7 @@ impl Fields {
                 } else {
                     format!("{name}:")
                 };
-                let pad = " ".repeat(width + 1 - label.chars().count());
+                let pad = " ".repeat(width + 1 - label.width());
                 let _ = writeln!(text, "{}{pad}{value}", style.paint(Tone::Strong, &label));
                 text
             })

@@ -1,5 +1,7 @@
 //! Fits labelled parts of a text to one screen. Pure.
 
+use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
+
 use crate::format::{Style, Tone, printable};
 
 /// The columns of a screen.
@@ -93,7 +95,7 @@ impl Part {
     }
 
     fn is_too_wide(&self) -> bool {
-        (self.lines.iter()).any(|(line, _)| line.chars().count() > self.room(line))
+        (self.lines.iter()).any(|(line, _)| line.width() > self.room(line))
     }
 
     fn text(&self, style: Style) -> String {
@@ -146,20 +148,35 @@ pub fn fit(style: Style, mut parts: Vec<Part>) -> String {
 
 /// Ends a line that is too long with an ellipsis.
 pub fn cut(line: &str, columns: usize) -> String {
-    if line.chars().count() <= columns {
+    if line.width() <= columns {
         return line.to_owned();
     }
-    line.chars()
-        .take(columns.saturating_sub(1))
-        .chain(['…'])
-        .collect()
+    let mut start = rows(line, columns.saturating_sub(1)).swap_remove(0);
+    start.push('…');
+    start
+}
+
+/// Breaks a text wherever a row is full. There is at least one row.
+fn rows(text: &str, columns: usize) -> Vec<String> {
+    let (mut full, mut row, mut used) = (Vec::new(), String::new(), 0);
+    for character in text.chars() {
+        let width = character.width().unwrap_or(1);
+        if used + width > columns && !row.is_empty() {
+            full.push(std::mem::take(&mut row));
+            used = 0;
+        }
+        row.push(character);
+        used += width;
+    }
+    full.push(row);
+    full
 }
 
 /// Shortens two values so that their first difference stays in view.
 pub fn cut_pair([old, new]: [&str; 2], columns: usize) -> [String; 2] {
     let pairs = old.chars().zip(new.chars());
     let common = pairs.take_while(|(old, new)| old == new).count();
-    let fits = |value: &str| value.chars().count() <= columns;
+    let fits = |value: &str| value.width() <= columns;
     let skipped = if fits(old) && fits(new) {
         0
     } else {
@@ -188,7 +205,7 @@ pub fn wrap(text: &str, columns: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in words {
         match lines.last_mut() {
-            Some(line) if line.chars().count() + word.chars().count() < columns => {
+            Some(line) if line.width() + word.width() < columns => {
                 line.push(' ');
                 line.push_str(&word);
             }
@@ -203,20 +220,22 @@ fn pieces(word: &str, columns: usize) -> Vec<String> {
     let is_command = ["`kubectl ", "`helm "]
         .iter()
         .any(|start| word.contains(start));
-    if is_command || word.chars().count() <= columns {
+    if is_command || word.width() <= columns {
         return vec![word.to_owned()];
     }
-    let split = |part: &str| {
-        let characters: Vec<_> = part.chars().collect();
-        let rows = characters.chunks(columns.max(1));
-        rows.map(String::from_iter).collect::<Vec<_>>()
-    };
-    word.split(' ').flat_map(split).collect()
+    let parts = word.split(' ').filter(|part| !part.is_empty());
+    parts.flat_map(|part| rows(part, columns)).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn wide_characters_take_two_columns() {
+        assert_eq!(cut("設定を読めません", 7), "設定を…");
+        assert_eq!(wrap("設定を 読めません", 8), ["設定を", "読めませ", "ん"]);
+    }
 
     #[test]
     fn a_command_in_a_cause_stays_whole() {

@@ -1,5 +1,7 @@
 //! Shortens differences and logs so that what matters stays on the screen. Pure.
 
+use unicode_width::UnicodeWidthStr;
+
 use super::layout::{QUOTE_COLUMNS, cut_pair, wrap};
 
 /// What stands for the frames of a stack trace.
@@ -73,7 +75,7 @@ pub fn with_whole_errors(lines: &[&str], columns: usize) -> Vec<String> {
     let rows = |(index, line): (usize, &&str)| {
         let (line, lower) = (line.replace('\t', "    "), line.to_lowercase());
         let is_error = Some(index) == last || ERROR_WORDS.iter().any(|word| lower.contains(word));
-        if !is_error || line.chars().count() <= columns || is_frame(&line) {
+        if !is_error || line.width() <= columns || is_frame(&line) {
             return vec![line];
         }
         let mut rows = wrap(&line, columns);

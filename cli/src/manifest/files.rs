@@ -113,17 +113,10 @@ fn text(name: &str, from: impl Read) -> Result<String> {
             "{name}: larger than {MAX_BYTES} bytes"
         )));
     }
-    decode(bytes).ok_or_else(|| CliError::new(format!("{name}: not UTF-8 text")))
-}
-
-/// Like kubectl, reads UTF-16 after a byte order mark, which is what PowerShell's `>` writes.
-fn decode(bytes: Vec<u8>) -> Option<String> {
-    let unit: fn([u8; 2]) -> u16 = match bytes[..] {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => return String::from_utf8(bytes).ok(),
-    };
-    let pairs = bytes.chunks(2).skip(1);
-    let units: Option<Vec<_>> = pairs.map(|pair| pair.try_into().ok().map(unit)).collect();
-    String::from_utf16(&units?).ok()
+    // Like kubectl, this reads UTF-16 after a byte order mark, which PowerShell's `>` writes.
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(&bytes);
+    if is_malformed {
+        return Err(CliError::new(format!("{name}: not UTF-8 text")));
+    }
+    Ok(text.into_owned())
 }
