@@ -65,9 +65,9 @@ impl<'a> AccountDisplay<'a> {
             exit == Some(Exit::Ok) && matches!(goal, Goal::Delivered | Goal::Shared);
         self.is_in_doubt = false;
         if claims_success && screen.awaited.is_none() {
-            screen.awaited = Box::pin(self.doubt(config)).await;
+            screen.awaited = Box::pin(self.doubt(config)).await?;
             if let Some(since) = self.doubted_at.filter(|_| screen.awaited.is_none())
-                && let Some(refusal) = upstream::refusal(self.cluster, config, since).await
+                && let Some(refusal) = upstream::refusal(self.cluster, config, since).await?
             {
                 note(&printable(&format!(
                     "{}: {refusal}",
@@ -97,20 +97,19 @@ impl<'a> AccountDisplay<'a> {
         Ok(exit)
     }
 
-    async fn doubt(&mut self, config: &DistributedConfig) -> Option<String> {
+    async fn doubt(&mut self, config: &DistributedConfig) -> Result<Option<String>> {
         let absence = freshness::absence(self.cluster, &[&self.cluster.namespace]).await;
-        let doubt = freshness::doubt(self.cluster, config, absence).await;
+        let doubt = freshness::doubt(self.cluster, config, absence).await?;
         self.is_in_doubt = doubt.is_some();
         if self.is_in_doubt {
             self.doubted_at.get_or_insert_with(Timestamp::now);
         }
         if self.doubted_at.is_none() || self.is_in_doubt {
-            return doubt;
+            return Ok(doubt);
         }
         // What was awaited may have changed a source meanwhile.
         self.sources = Awaited::quiet();
-        let unseen = freshness::awaited(self.cluster, config, &mut self.sources).await;
-        unseen.unwrap_or_default()
+        freshness::awaited(self.cluster, config, &mut self.sources).await
     }
 
     /// Makes this the shown state, and writes it to a pipe if it is new.

@@ -107,16 +107,16 @@ pub async fn doubt(
     cluster: &Cluster,
     config: &DistributedConfig,
     absence: Option<Absence>,
-) -> Option<String> {
+) -> Result<Option<String>> {
     if let Some(doubt) = absence.and_then(|absence| absence.doubt(config)) {
-        return Some(doubt);
+        return Ok(Some(doubt));
     }
     if ConfigOutcome::overall(config, false) != ConfigOutcome::Ready {
-        return None;
+        return Ok(None);
     }
     match lost_pods(cluster, config).await {
         None => upstream::awaited(cluster, config).await,
-        lost => lost,
+        lost => Ok(lost),
     }
 }
 

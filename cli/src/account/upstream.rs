@@ -10,6 +10,7 @@ use quorate_resolve::config_reference;
 use super::{Subject, freshness};
 use crate::{
     cluster::{Cluster, call},
+    exit::Result,
     observed::Awaited,
     outcome::ConfigOutcome,
 };
@@ -24,8 +25,9 @@ struct Upstream {
     is_awaited: bool,
 }
 
-/// Reads the configs that a config follows. Those that the user may not read are left out.
-async fn read(cluster: &Cluster, config: &DistributedConfig) -> Vec<Upstream> {
+/// Reads the configs that a config follows. Those that are missing, or that the user may not read,
+/// are left out.
+async fn read(cluster: &Cluster, config: &DistributedConfig) -> Result<Vec<Upstream>> {
     let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
     let mut readers = vec![config.clone()];
     while let Some(reader) = readers.pop() {
@@ -39,16 +41,18 @@ async fn read(cluster: &Cluster, config: &DistributedConfig) -> Vec<Upstream> {
             }
             let api =
                 Api::<DistributedConfig>::namespaced(cluster.client.clone(), &target.namespace);
-            if let Ok(config) = call(&format!("get {target}"), api.get(&target.name)).await {
-                readers.push(config.clone());
-                found.push(Upstream {
-                    config,
-                    is_awaited: reference.wait_for_rollout,
-                });
-            }
+            let config = match call(&format!("get {target}"), api.get(&target.name)).await {
+                Err(error) if error.is_rejection() => continue,
+                read => read?,
+            };
+            readers.push(config.clone());
+            found.push(Upstream {
+                config,
+                is_awaited: reference.wait_for_rollout,
+            });
         }
     }
-    found
+    Ok(found)
 }
 
 fn name(config: &DistributedConfig) -> String {
@@ -60,20 +64,20 @@ fn name(config: &DistributedConfig) -> String {
 }
 
 /// Names a config that has yet to see a change, or that tries one which this config waits for.
-pub async fn awaited(cluster: &Cluster, config: &DistributedConfig) -> Option<String> {
-    for Upstream { config, is_awaited } in read(cluster, config).await {
+pub async fn awaited(cluster: &Cluster, config: &DistributedConfig) -> Result<Option<String>> {
+    for Upstream { config, is_awaited } in read(cluster, config).await? {
         if is_awaited && ConfigOutcome::of(&config) == ConfigOutcome::InProgress {
-            return Some(format!(
+            return Ok(Some(format!(
                 "the config {} is still trying a change",
                 name(&config)
-            ));
+            )));
         }
-        let unseen = freshness::awaited(cluster, &config, &mut Awaited::quiet()).await;
-        if let Ok(Some(unseen)) = unseen {
-            return Some(unseen);
+        let unseen = freshness::awaited(cluster, &config, &mut Awaited::quiet()).await?;
+        if unseen.is_some() {
+            return Ok(unseen);
         }
     }
-    None
+    Ok(None)
 }
 
 /// Names a config that has refused a change at this time or later, which therefore does not arrive.
@@ -81,9 +85,9 @@ pub async fn refusal(
     cluster: &Cluster,
     config: &DistributedConfig,
     since: jiff::Timestamp,
-) -> Option<String> {
-    read(cluster, config)
-        .await
+) -> Result<Option<String>> {
+    Ok(read(cluster, config)
+        .await?
         .iter()
         .find_map(|Upstream { config, .. }| {
             let subject = Subject::of(config)?;
@@ -95,5 +99,40 @@ pub async fn refusal(
                     subject.command("status")
                 )
             })
-        })
+        }))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use http::{Request, Response};
+    use kube::{Client, client::Body};
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::config_with;
+
+    #[tokio::test]
+    async fn only_a_config_that_is_missing_or_forbidden_is_left_out() {
+        let reader = config_with(&|config| {
+            let layers = json!([{"configRef": {"name": "staging", "waitForRollout": true}}]);
+            config.spec.layers = serde_json::from_value(layers).unwrap();
+        });
+        for (code, is_left_out) in [(403, true), (404, true), (500, false)] {
+            let answer = move |_: Request<Body>| async move {
+                let status = json!({"kind": "Status", "status": "Failure", "code": code});
+                let body = Body::from(status.to_string().into_bytes());
+                Ok::<_, Infallible>(Response::builder().status(code).body(body).unwrap())
+            };
+            let cluster = Cluster {
+                client: Client::new(tower::service_fn(answer), "shop"),
+                namespace: "shop".into(),
+                named: Vec::new(),
+                has_pod_token: false,
+            };
+            let awaited = awaited(&cluster, &reader).await;
+            assert_eq!(awaited.ok(), is_left_out.then_some(None), "{code}");
+        }
+    }
 }

@@ -24,7 +24,7 @@ pub async fn show(cluster: &Cluster, printer: Printer, config: DistributedConfig
         (config, None)
     };
     let absence = freshness::warn_of_stopped_operator(cluster, &[&cluster.namespace]).await;
-    let doubt = freshness::doubt(cluster, &config, absence).await;
+    let doubt = freshness::doubt(cluster, &config, absence).await?;
     let awaited = doubt.or(awaited);
     let outcome = match awaited {
         Some(_) => ConfigOutcome::InProgress,
