@@ -3,6 +3,9 @@
 /// Tells those whose CronJob reads a ConfigMap directly how to keep a bad edit from it.
 pub const CRON_JOB_RECIPE: &str = "docs/recipes/cron-job.md shows how to protect a CronJob";
 
+/// The annotation in which Helm names the release of an object.
+pub const HELM_RELEASE: &str = "meta.helm.sh/release-name";
+
 /// Type of a head's Secret: the files that pods read now.
 pub const HEAD_TYPE: &str = "quorate.io/head";
 /// Type of a log entry's Secret: one published revision, immutable.

@@ -195,7 +195,7 @@ pub fn deployer(metadata: &Value) -> Deployer {
         .or_else(|| text("labels", "app.kubernetes.io/instance"));
     let name = |text: Option<&str>| text.filter(|name| is_name(name)).map(str::to_owned);
     Deployer {
-        helm_release: name(text("annotations", "meta.helm.sh/release-name")),
+        helm_release: name(text("annotations", quorate_crds::names::HELM_RELEASE)),
         helm_namespace: name(text("annotations", "meta.helm.sh/release-namespace")),
         flux_namespace: name(text("labels", "helm.toolkit.fluxcd.io/namespace")),
         argo_application: application.map(|name| format!("{name:.253}")),

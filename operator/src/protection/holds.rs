@@ -255,7 +255,10 @@ impl Holder<'_> {
 
     pub(super) fn reader<'r>(&'r self, namespace: &'r str) -> Reader<'r> {
         let deployer = &self.workload.deployer;
-        let release = self.config.annotations().get("meta.helm.sh/release-name");
+        let release = self
+            .config
+            .annotations()
+            .get(quorate_crds::names::HELM_RELEASE);
         Reader {
             client: &self.operator.client,
             namespace,

@@ -24,7 +24,7 @@ impl Manager {
         let label = |key: &str| metadata.labels.as_ref()?.get(key);
         let annotation = |key: &str| metadata.annotations.as_ref()?.get(key);
         let named = |what: &str, name: Option<&String>| Some(format!("{what} {}", name?));
-        let release = annotation("meta.helm.sh/release-name");
+        let release = annotation(quorate_crds::names::HELM_RELEASE);
         let is_chart = release.is_some()
             || label("app.kubernetes.io/managed-by").is_some_and(|tool| tool == "Helm");
         let mut writers = metadata.managed_fields.iter().flatten();

@@ -30,7 +30,10 @@ pub const KEYS: [&str; 2] = ["podLabels", "podAnnotations"];
 
 /// Reads the places from the deployed release of a workload, if there is a readable one.
 pub async fn places(cluster: &Cluster, workload: &DynamicObject) -> Places {
-    let Some(name) = workload.annotations().get("meta.helm.sh/release-name") else {
+    let Some(name) = workload
+        .annotations()
+        .get(quorate_crds::names::HELM_RELEASE)
+    else {
         return Places::default();
     };
     let labels = format!("owner=helm,status=deployed,name={name}");

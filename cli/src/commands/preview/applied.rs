@@ -19,9 +19,6 @@ use crate::{
 /// The beginnings of the names of the field managers that deploy manifests.
 const DEPLOY_TOOLS: [&str; 3] = ["helm", "argocd", "kustomize-controller"];
 
-/// The annotation of an object that belongs to a release of Helm.
-const HELM_RELEASE: &str = "meta.helm.sh/release-name";
-
 /// The fields of a config's spec whose removal changes a file.
 const FIELDS_OF_FILES: [&str; 5] = ["layers", "files", "filesFrom", "profiles", "outputs"];
 
@@ -158,7 +155,8 @@ fn records_its_last_deploy(live: &Value) -> bool {
             .filter(is_of_tool)
             .any(|entry| entry["operation"] == operation)
     };
-    let is_of_helm = metadata["annotations"][HELM_RELEASE].is_string() || has("helm", "Update");
+    let is_of_helm = metadata["annotations"][quorate_crds::names::HELM_RELEASE].is_string()
+        || has("helm", "Update");
     if is_of_helm {
         return has("helm", "Apply") && !has("helm", "Update");
     }

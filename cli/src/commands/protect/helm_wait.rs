@@ -19,7 +19,8 @@ pub(super) async fn of(
     (workload, object): (&WorkloadRef, &Value),
     spec: &Value,
 ) -> Option<Caveat> {
-    let is_of_helm = object["metadata"]["annotations"]["meta.helm.sh/release-name"].is_string();
+    let is_of_helm =
+        object["metadata"]["annotations"][quorate_crds::names::HELM_RELEASE].is_string();
     if workload.kind != WorkloadKind::StatefulSet || !is_of_helm {
         return None;
     }

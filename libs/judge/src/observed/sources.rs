@@ -279,9 +279,6 @@ pub struct SourceContent {
     pub published: Option<Arc<Published>>,
 }
 
-/// The annotation in which Helm names the release of an object.
-const HELM_RELEASE: &str = "meta.helm.sh/release-name";
-
 /// The last write of a ConfigMap or Secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SourceWrite {
@@ -318,18 +315,18 @@ impl SourceWrite {
             (false, _) if manager.starts_with("argocd") => Writer::ArgoCd,
             (false, _) => Writer::Other,
         };
-        let release = object.annotations().get(HELM_RELEASE);
+        let release = object.annotations().get(quorate_crds::names::HELM_RELEASE);
         Some(Self {
             at,
             writer,
-            helm_release: release.map(|name| rank(HELM_RELEASE, name)),
+            helm_release: release.map(|name| rank(quorate_crds::names::HELM_RELEASE, name)),
         })
     }
 
     /// Whether the source belongs to the Helm release with this name.
     #[must_use]
     pub fn is_of_release(self, name: &str) -> bool {
-        self.helm_release == Some(rank(HELM_RELEASE, name))
+        self.helm_release == Some(rank(quorate_crds::names::HELM_RELEASE, name))
     }
 }
 

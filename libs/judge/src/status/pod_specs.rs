@@ -166,7 +166,7 @@ pub(super) fn way_back(config: &DistributedConfig, head: &Head) -> Option<String
 /// The end of a sentence that says how the config's deploy tool rolls a release back.
 fn tool_of(config: &DistributedConfig) -> String {
     let annotations = config.annotations();
-    match annotations.get("meta.helm.sh/release-name") {
+    match annotations.get(quorate_crds::names::HELM_RELEASE) {
         Some(release) if !config.labels().contains_key("helm.toolkit.fluxcd.io/name") => {
             let namespace = annotations.get("meta.helm.sh/release-namespace").cloned();
             let namespace = namespace.or_else(|| config.namespace()).unwrap_or_default();
