@@ -38,7 +38,7 @@ spec:
       name: Phase
       type: string
     - description: Whether the pods have what was written.
-      jsonPath: .status.account.state
+      jsonPath: .status.account.summary
       name: State
       type: string
     - description: The reason of the condition Ready.
@@ -2898,7 +2898,9 @@ spec:
                 format: int64
                 type: integer
               rolledBack:
-                description: The last revision that was rolled back. Its content is not proposed again automatically.
+                description: |-
+                  The last revision that was rolled back. Its content stays out until `retry`, or until
+                  Quorate finds a reason to try it again.
                 format: int64
                 type: integer
               superseded:

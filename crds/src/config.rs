@@ -34,7 +34,7 @@ pub type Object = Map<String, Value>;
     printcolumn = r#"{"name":"Revision","type":"integer","description":"The published revision.","jsonPath":".status.revision"}"#,
     printcolumn = r#"{"name":"Applied","type":"string","description":"How many pods have applied it.","jsonPath":".status.pods.summary"}"#,
     printcolumn = r#"{"name":"Phase","type":"string","description":"The state of its rollout.","jsonPath":".status.phase"}"#,
-    printcolumn = r#"{"name":"State","type":"string","description":"Whether the pods have what was written.","jsonPath":".status.account.state"}"#,
+    printcolumn = r#"{"name":"State","type":"string","description":"Whether the pods have what was written.","jsonPath":".status.account.summary"}"#,
     printcolumn = r#"{"name":"Reason","type":"string","priority":1,"description":"The reason of the condition Ready.","jsonPath":".status.conditions[?(@.type==\"Ready\")].reason"}"#,
     printcolumn = r#"{"name":"Message","type":"string","priority":1,"description":"The message of the condition Ready.","jsonPath":".status.conditions[?(@.type==\"Ready\")].message"}"#,
     printcolumn = r#"{"name":"Hash","type":"string","priority":1,"description":"The SHA-256 hash of the published files.","jsonPath":".status.hash"}"#,

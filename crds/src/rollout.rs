@@ -75,8 +75,9 @@ pub struct Rollout {
     pub progress_deadline: Option<Span>,
 
     /// What newer content does to an active rollout. Supersede: it replaces the candidate at once.
-    /// Finish: it waits for the end of the rollout. By default it supersedes three candidates in a
-    /// row, and waits for the fourth.
+    /// Finish: it waits for the end of the rollout. By default, newer content replaces the
+    /// candidate, but after three replacements in a row the rollout finishes first, so that
+    /// frequent edits still reach all pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_change: Option<OnChange>,
 }

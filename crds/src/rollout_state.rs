@@ -129,7 +129,7 @@ pub fn rank(candidate_uid: &str, pod_uid: &str) -> u64 {
 pub struct RolledBack {
     /// The revision number.
     pub revision: i64,
-    /// The content's hash. The same content is not proposed again automatically.
+    /// The content's hash.
     pub hash: String,
     /// The hash of the layers and sources behind the content. Another form of the same values is
     /// not proposed either.

@@ -77,7 +77,8 @@ pub struct DistributedConfigStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gate_trial: Option<GateTrial>,
 
-    /// The last revision that was rolled back. Its content is not proposed again automatically.
+    /// The last revision that was rolled back. Its content stays out until `retry`, or until
+    /// Quorate finds a reason to try it again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(alias = "refused")]
     pub rolled_back: Option<i64>,

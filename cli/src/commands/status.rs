@@ -205,7 +205,9 @@ async fn list(cluster: &Cluster, printer: Printer, options: &options::ListArgs) 
             &format!("namespace {}", cluster.namespace)
         };
         let such = options.selector.as_ref().map_or("", |_| "such ");
-        note(&format!("there is no {such}DistributedConfig in {scope}"));
+        note(&format!(
+            "there is no {such}protected workload or DistributedConfig in {scope}"
+        ));
     }
     printer.print(&List { configs: &statuses }, |style| {
         let (told, plain): (Vec<_>, Vec<_>) = statuses

@@ -115,7 +115,7 @@ async fn require(
     let support = Support::read(cluster).await?;
     if let Some(patience) = patience.filter(|_| support != Support::Disabled) {
         note(&format!(
-            "waiting for the operator to create the config of {what}"
+            "waiting for the operator to begin protecting {what}"
         ));
         // The list below decides, however the wait ends.
         let _ = tokio::time::timeout(patience, appearance(cluster, workload)).await;
@@ -131,7 +131,7 @@ async fn require(
         _ => support.text(),
     };
     Err(CliError::not_found(format!(
-        "{what} asks for protection, but has no config yet; {advice}"
+        "{what} asks for protection, but the operator has not begun it yet; {advice}"
     )))
 }
 

@@ -83,7 +83,7 @@ pub async fn run(from: &Environment<'_>, to: &Environment<'_>) -> Result<Compari
     );
     if old.is_empty() && new.is_empty() {
         return Err(CliError::not_found(format!(
-            "neither namespace {} nor {} has a config",
+            "neither namespace {} nor {} has a config or a protected workload",
             from.cluster.namespace, to.cluster.namespace
         )));
     }

@@ -218,7 +218,7 @@ fn of_workload(traced: &Traced, head: Option<&Head>) -> Explanation {
     }
     Explanation {
         files,
-        note: Some("a protected workload has no layers: its sources are copied whole".into()),
+        note: Some("a protected workload gets its ConfigMaps and Secrets whole, so no value overrides another".into()),
         ..Explanation::default()
     }
 }

@@ -55,7 +55,11 @@ async fn a_halted_release_is_told_by_its_variable_before_and_after_the_rollback(
     }
     assert!(!shown.contains("configmap/web"), "{shown}");
     plugin(&env, "status", 0, "release halted");
-    assert!(kubectl(&env, "get dcfg").unwrap().contains("Halted"));
+    assert!(
+        kubectl(&env, "get dcfg")
+            .unwrap()
+            .contains("release halted")
+    );
     let piped = plugin(
         &env,
         "watch deployment/web",

@@ -219,7 +219,10 @@ async fn the_content_of_a_release_waits_for_its_migration() {
     // No node runs the migration.
     upgrade("mode=new").unwrap_err();
     let message = env.reason("deployment-web", "RestartBlocked").await;
-    assert!(message.contains("its release has failed"), "{message}");
+    assert!(
+        message.contains("`helm upgrade` or the deploy hook"),
+        "{message}"
+    );
     assert_eq!(env.get("dcfg", "deployment-web")["status"]["revision"], 1);
 
     env.kubectl(&["annotate", "dcfg/deployment-web", "quorate.io/retry=1"])

@@ -200,7 +200,11 @@ fn check_fails_without_a_way_to_the_webhooks(shell: &Shell<'_>) {
     );
     let cut_off = "kubectl delete service quorate-webhook -n quorate-system
         kubectl quorate check || echo exit $?";
-    says(shell, cut_off, &["exit 3", "got no stamp", "port 10271"]);
+    says(
+        shell,
+        cut_off,
+        &["exit 3", "not protected in a dry run", "port 10271"],
+    );
     let without_rights =
         "kubectl delete rolebinding quorate-operator; kubectl quorate check || true";
     says(shell, without_rights, &["patch deployments/status"]);

@@ -101,7 +101,7 @@ async fn prove(
     let webhooks = webhooks(cluster, operator).await?;
     match (stamped, webhooks.as_deref().and_then(flaw)) {
         (Ok(Some(_)), None) => Ok(Finding::Ok(format!(
-            "an annotated workload in {namespace} gets the stamp"
+            "an annotated workload in {namespace} gets protected"
         ))),
         _ if support == Support::Unavailable => {
             failed("the operator has no available pod to serve the webhooks")
@@ -113,7 +113,7 @@ async fn prove(
         ))),
         (Ok(None), None) if let Some(operator) = operator => failed(&usual_causes(operator)),
         (Ok(None), None) => {
-            let cause = "a dry run got no stamp: ask an administrator to run this check, since protection may be off";
+            let cause = "a workload was not protected in a dry run: ask an administrator to run this check, since protection may be off";
             match first_that_asks(cluster).await? {
                 Some(_) => failed(cause),
                 None => Ok(Finding::Warning(cause.into())),
@@ -126,7 +126,7 @@ fn usual_causes(operator: &Operator) -> String {
     let address = operator.values("--webhook-listen").last();
     let port = address.and_then(|address| address.rsplit(':').next());
     format!(
-        "a dry run got no stamp. The API server must reach the operator's pods on port {} through the Service {}: see that it exists and has endpoints, and open the port in the firewall, in networkPolicy.webhookFrom and in a service mesh. If the API server has no route to pods, set hostNetwork=true",
+        "a workload was not protected in a dry run. The API server must reach the operator's pods on port {} through the Service {}: see that it exists and has endpoints, and open the port in the firewall, in networkPolicy.webhookFrom and in a service mesh. If the API server has no route to pods, set hostNetwork=true",
         port.unwrap_or("injection.webhook.port"),
         operator
             .values("--webhook")

@@ -324,10 +324,9 @@ pub async fn apply(cluster: &Cluster, name: &str, confirmed: &Confirmed) -> Resu
         _ => HeadAnnotations::default(),
     };
     let too_late = || {
-        CliError::failed(format!(
-            "this confirmation came too late, and nothing was done: DistributedConfig {}/{name} has changed meanwhile; check it, then try again",
-            cluster.namespace
-        ))
+        CliError::failed(
+            "this confirmation came too late, and nothing was done: the state has changed meanwhile; check it, then try again",
+        )
     };
     // The action was offered, so only a later change can have made it impossible or needless.
     let action = confirmed.action;

@@ -432,7 +432,7 @@ fn effect(
         ),
         Some(_) if spec.workload.is_some() => (
             Effect::RolledOut,
-            format!("would replace {revision} by the workload's own strategy"),
+            "would restart the pods, and try the change on the first ones".into(),
         ),
         Some(_) => {
             let strategy = spec.rules().strategy;

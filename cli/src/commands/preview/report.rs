@@ -9,7 +9,7 @@ use crate::{
     account::layout::{COLUMNS, wrap},
     difference::{FileChange, FileDiff, files_text},
     exit::Exit,
-    format::{Style, Tone, count, printable},
+    format::{Style, Tone, printable},
 };
 
 #[derive(Serialize)]
@@ -37,6 +37,9 @@ pub struct Preview {
     /// The message without the number of a revision, so that it fits all configs of a group.
     #[serde(skip)]
     pub outcome: String,
+    /// The protected workload, by which people know this config.
+    #[serde(skip)]
+    workload: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -92,7 +95,7 @@ impl Previews {
             let alike = sorted.chunk_by(|a, b| a.words() == b.words());
             let counts = alike.map(|all| format!("{} {}", all.len(), all[0].words()));
             let counts = counts.collect::<Vec<_>>().join(", ");
-            let summary = format!("{} configs are affected: {counts}", sorted.len());
+            let summary = format!("{} {} are affected: {counts}", sorted.len(), noun(&sorted));
             text += &format!("{}\n", style.paint(Tone::Strong, &summary));
         }
         text += &unchecked_text(style, &self.unchecked);
@@ -117,10 +120,17 @@ impl Previews {
     }
 }
 
+/// What to call several of them.
+fn noun(all: &[&Preview]) -> &'static str {
+    if all.iter().all(|of| of.workload.is_some()) {
+        "workloads"
+    } else {
+        "configs"
+    }
+}
+
 fn group_text(common: &str, members: &[&Preview]) -> String {
-    let names = members
-        .iter()
-        .map(|of| format!("{}/{}", of.namespace, of.name));
+    let (noun, names) = (noun(members), members.iter().map(|of| of.title()));
     let restarts = members.iter().flat_map(|of| {
         let workloads = of.restarts.iter();
         workloads.map(|workload| format!("{workload} in {}", of.namespace))
@@ -134,9 +144,9 @@ fn group_text(common: &str, members: &[&Preview]) -> String {
         lines.map(|line| line + "\n").collect()
     };
     format!(
-        "{}: {common}{}{}",
-        count(members.len(), "config", "configs"),
-        list("configs", names.collect()),
+        "{} {noun}: {common}{}{}",
+        members.len(),
+        list(noun, names.collect()),
         list("restarts", restarts.collect())
     )
 }
@@ -160,6 +170,14 @@ impl Preview {
             restarts: Vec::new(),
             unchecked: Vec::new(),
             outcome: String::new(),
+            workload: (config.spec.workload.as_ref()).map(|of| of.reference().to_string()),
+        }
+    }
+
+    fn title(&self) -> String {
+        match &self.workload {
+            Some(workload) => format!("{workload} in {}", self.namespace),
+            None => format!("{}/{}", self.namespace, self.name),
         }
     }
 
@@ -217,10 +235,7 @@ impl Preview {
     }
 
     fn text(&self, style: Style) -> String {
-        let title = printable(&format!(
-            "{}/{}: {}",
-            self.namespace, self.name, self.message
-        ));
+        let title = printable(&format!("{}: {}", self.title(), self.message));
         let stages: String = self.stages.iter().map(|stage| stage.text(style)).collect();
         let restarts = if self.restarts.is_empty() {
             String::new()

@@ -220,7 +220,7 @@ impl Coverage {
         );
         let state = match &self.config {
             Some(config) => format!("on, by the config {}", printable(config)),
-            None if self.requested => "requested, and without a config so far".into(),
+            None if self.requested => "requested, but the operator has not begun it yet".into(),
             None => "off".into(),
         };
         fields.add("Protection", state);

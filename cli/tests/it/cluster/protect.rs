@@ -417,7 +417,7 @@ async fn watch_waits_for_the_config_and_the_workload() {
     env.says(watch, 2, &["is not protected"]).await;
     env.kubectl("label namespace awaited quorate.io/protect=true");
     env.install_operator("--other");
-    env.says(watch, 2, &["has no config yet", "protection.enabled"])
+    env.says(watch, 2, &["has not begun it yet", "protection.enabled"])
         .await;
     env.kubectl("annotate deployment/front quorate.io/protect=false");
     env.says(watch, 2, &["is not protected"]).await;

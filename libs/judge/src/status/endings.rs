@@ -43,7 +43,9 @@ impl PodEnding<'_> {
         };
         let because = match self.ending {
             Ending::StaysBroken => "it had the change that was rolled back, and needs a restart",
-            Ending::FailedRelease => "its release has failed, and it would get traffic",
+            Ending::FailedRelease => {
+                "the new pods have failed their trial, and it would get traffic"
+            }
             Ending::Outdated => {
                 "it is down on an outdated template or content, and nothing else replaces it"
             }

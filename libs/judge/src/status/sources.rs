@@ -49,8 +49,10 @@ impl LackingSource {
                  could go back to"
             }
             Hold::Unfit | Hold::Reported => "it is held",
-            Hold::PendingRelease => "its release has yet to reach the workload",
-            Hold::FailedRelease => "its release has failed",
+            Hold::PendingRelease => "the deploy that has made it is still running",
+            Hold::FailedRelease => {
+                "the `helm upgrade` or the deploy hook that came with it has failed"
+            }
             Hold::Pioneer(None) => "another reader may try it first",
             Hold::Pioneer(Some(workload)) => &format!("{workload} tries it first"),
             Hold::RejectedBy(workload) => &format!("the pods of {workload} have failed with it"),

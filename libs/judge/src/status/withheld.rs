@@ -68,8 +68,9 @@ pub fn withheld(
     }
     status["phase"] = json!(Phase::Failed);
     // The plugin then shows the conditions in place of the rest of the account.
-    if let Some(state) = status.pointer_mut("/account/state") {
-        *state = json!(WorkloadState::Unknown);
+    if let Some(account) = status.get_mut("account").filter(|of| of.is_object()) {
+        account["state"] = json!(WorkloadState::Unknown);
+        account["summary"] = "state unknown".into();
     }
     (status != old).then_some(status)
 }

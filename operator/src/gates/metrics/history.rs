@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::{
     count::{Count, Interval},
-    judge::{Series, Verdict},
+    judge::{BURST, ENOUGH_REQUESTS, Series, Verdict},
     page::Totals,
     standstill::Standstill,
 };
@@ -320,7 +320,11 @@ impl History {
             (.., Some(name)) if baseline.is_empty() && !has_memory => {
                 format!("no ready pod lacks the change, so {name} has no baseline")
             }
-            (Some((Verdict::Open, text)), ..) => format!("too little traffic or time; {text}"),
+            (Some((Verdict::Open, text)), ..) => format!(
+                "too little traffic or time, since a comparison needs {ENOUGH_REQUESTS} requests \
+                 with the change and as many without it, over {} checks; {text}",
+                BURST + 1
+            ),
             (None, _, Some(name)) => format!("{name} is found, and has yet to be compared"),
         };
         Err(GateError::Inconclusive(reason))

@@ -19,10 +19,10 @@ use super::count::{Count, Interval};
 const INTERVAL_REQUESTS: f64 = 10.0;
 
 /// The fewest requests of each group by which a revision passes.
-const ENOUGH_REQUESTS: f64 = 100.0;
+pub const ENOUGH_REQUESTS: f64 = 100.0;
 
 /// How many intervals in a row a burst of errors may last.
-const BURST: usize = 3;
+pub const BURST: usize = 3;
 
 /// How many of the newest intervals are also judged alone, for errors that begin late.
 const RECENT: usize = 12;

@@ -152,8 +152,8 @@ fn summary(summary: &Summary) -> Vec<String> {
         let own = (*requested > 0)
             .then(|| format!(", or for their own settings where a * marks them ({requested})"));
         lines.extend([
-            format!("A bad config would be rolled back in {taken_back} of {all}{}. A bad release would be halted in {halted}.", after_outage.unwrap_or_default()),
-            format!("Workloads with something in the way: {with_obstacles}. Known to be at risk: {at_risk}. A removed key can go unnoticed."),
+            format!("A bad edit would be rolled back in {taken_back} of {all}{}. A bad release would be halted in {halted}.", after_outage.unwrap_or_default()),
+            format!("Workloads with an obstacle to protection: {with_obstacles}. Workloads whose next pod may fail on an edit that is already there: {at_risk}. This survey may miss an edit that only removed a key."),
             format!("The rows are for the annotation `quorate.io/protect: releases`{}. `kubectl quorate protect WORKLOAD` has the details of one.", own.unwrap_or_default()),
         ]);
     }
