@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Runs a selection of the end-to-end tests on the API servers of other Kubernetes versions, and
-prints the table of docs/install.md. `make test-versions` builds the tests first.
+prints a table of the results. `make test-versions` builds the tests first.
 
     versions.py MESSAGES VERSION…     MESSAGES is cargo's list of test programs, for hack/suite
 """

@@ -1,5 +1,5 @@
 # A tag vX.Y.Z becomes a release: images, chart, the one-file manifest, the plugin for each system,
-# SBOMs, and signed checksums. docs/reference/releases.md lists what the repository must have set.
+# SBOMs, and signed checksums. docs/development/releasing.md lists what the repository must have set.
 #
 # Cargo runs the build scripts of dependencies. So a job that runs it can neither push nor sign, and
 # no job uses a cache. docs/reference/security.md says how users verify a release.

@@ -44,7 +44,7 @@ settings() {
     exit 1
   esac
   [ "${2,,}" = "${home,,}" ] || {
-    echo "The release would link to $home, but this repository is $2: see docs/reference/releases.md" >&2
+    echo "The release would link to $home, but this repository is $2: see docs/development/releasing.md" >&2
     exit 1
   }
 }
