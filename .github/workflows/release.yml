@@ -32,7 +32,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-    - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with: {persist-credentials: false}
     - run: hack/release/release.sh check "${GITHUB_REF_NAME#v}"
     - run: hack/release/release.sh settings "$REGISTRY" "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
@@ -45,7 +45,7 @@ jobs:
         mkdir sbom
         cp {operator,sidecar,cli}/*.cdx.json sbom
         hack/release/notices.py >sbom/NOTICES.txt
-    - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+    - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
       with: {name: out-sbom, path: sbom}
   images:
     needs: check
@@ -54,10 +54,10 @@ jobs:
     runs-on: "${{ matrix.runner }}"
     timeout-minutes: 60
     steps:
-    - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with: {persist-credentials: false}
     - run: hack/release/build.sh images part
-    - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+    - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
       with: {name: "part-${{ matrix.runner }}", path: part}
   index:
     needs: images
@@ -67,9 +67,9 @@ jobs:
       operator: "${{ steps.index.outputs.operator }}"
       sidecar: "${{ steps.index.outputs.sidecar }}"
     steps:
-    - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with: {persist-credentials: false}
-    - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+    - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
       with: {pattern: "part-*", path: parts}
     - id: index
       run: |
@@ -78,7 +78,7 @@ jobs:
           image=$(hack/release/release.sh image out "$REGISTRY" $name)
           echo "$name=${image#*@}" >>"$GITHUB_OUTPUT"
         done
-    - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+    - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
       with: {name: out-images, path: out}
   plugin:
     needs: index
@@ -87,11 +87,11 @@ jobs:
     runs-on: "${{ matrix.runner }}"
     timeout-minutes: 60
     steps:
-    - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with: {persist-credentials: false}
     - run: hack/release/build.sh plugin out "$REGISTRY/quorate/quorate-sidecar@$SIDECAR"
       env: {SIDECAR: "${{ needs.index.outputs.sidecar }}"}
-    - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+    - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
       with: {name: "out-plugin-${{ matrix.runner }}", path: out}
   release:
     needs: [index, plugin]
@@ -99,12 +99,12 @@ jobs:
     timeout-minutes: 30
     permissions: {contents: write, packages: write, id-token: write, attestations: write}
     steps:
-    - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+    - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with: {persist-credentials: false}
-    - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
+    - uses: actions/setup-go@d8cbb8045d7f43706b9177cceb36c1f91a6644d5 # v7.1.0
       with: {go-version: "1.27", cache: false}
-    - uses: sigstore/cosign-installer@d7543c93d881b35a8faa02e8e3605f69b7a1ce62 # v3.10.0
-    - uses: actions/download-artifact@d3f86a106a0bac45b974a628896c90dbdf5c8093 # v4.3.0
+    - uses: sigstore/cosign-installer@881c63bd87e38389154debd8331404ce7ca8a3ab # v4.1.4
+    - uses: actions/download-artifact@9000827ccba6bdab643e8b6fd33ac0654aef8333 # v8.0.2
       with: {pattern: "out-*", path: out, merge-multiple: true}
     - env:
         OPERATOR: "${{ needs.index.outputs.operator }}"
@@ -115,7 +115,7 @@ jobs:
         hack/release/release.sh image out "$REGISTRY" sidecar | grep -F "@$SIDECAR"
         hack/release/release.sh package out "$REGISTRY"
         cosign sign-blob --yes --bundle out/SHA256SUMS.bundle out/SHA256SUMS
-    - uses: actions/attest-build-provenance@e8998f949152b193b063cb0ec769d69d929409be # v2.4.0
+    - uses: actions/attest-build-provenance@4d101475d8b20a2381f78447822ac1eab6504dd8 # v4.2.2
       with: {subject-checksums: out/SHA256SUMS}
     - id: push
       env:
@@ -131,11 +131,11 @@ jobs:
           cosign sign --yes --recursive "$image"
           cosign attest --yes --type cyclonedx --predicate "out/quorate-$name.cdx.json" "$image"
         done
-    - uses: actions/attest-build-provenance@e8998f949152b193b063cb0ec769d69d929409be # v2.4.0
+    - uses: actions/attest-build-provenance@4d101475d8b20a2381f78447822ac1eab6504dd8 # v4.2.2
       with:
         subject-name: "${{ vars.REGISTRY }}/quorate/quorate-operator"
         subject-digest: "${{ needs.index.outputs.operator }}"
-    - uses: actions/attest-build-provenance@e8998f949152b193b063cb0ec769d69d929409be # v2.4.0
+    - uses: actions/attest-build-provenance@4d101475d8b20a2381f78447822ac1eab6504dd8 # v4.2.2
       with:
         subject-name: "${{ vars.REGISTRY }}/quorate/quorate-sidecar"
         subject-digest: "${{ needs.index.outputs.sidecar }}"
