@@ -5,7 +5,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 
 case ${1:-} in
   build) # FOLDER, for cache.sh
-    exec "$here/../maven.sh" --file "$here/checkstyle.pom.xml" \
+    exec "$here/../maven.sh" --file "$here/checkstyle.pom.xml" validate \
       org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies "-DoutputDirectory=$2"
     ;;
   check) exec java -cp "$2/*" com.puppycrawl.tools.checkstyle.Main --version ;;

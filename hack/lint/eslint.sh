@@ -8,7 +8,7 @@ files=("$here"/{package.json,package-lock.json,eslint.config.js})
 case ${1:-} in
   build) # FOLDER, for cache.sh
     cp "${files[@]}" "$2"
-    exec npm ci --prefix "$2" --ignore-scripts --no-audit --no-fund --loglevel error
+    exec npm ci --prefix "$2" --engine-strict --ignore-scripts --no-audit --no-fund --loglevel error
     ;;
   check) exec "$2/node_modules/.bin/eslint" --version ;;
 esac
