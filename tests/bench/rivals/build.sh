@@ -46,11 +46,11 @@ install() { # prints the version
       go_build consul-template github.com/hashicorp/consul-template
       echo "$(module github.com/hashicorp/consul-template), Consul 1.7.3" ;;
     zookeeper)
-      need mvn
       cp zookeeper/pom.xml "$out"
-      mvn --quiet --batch-mode --file "$out/pom.xml" dependency:copy-dependencies "-DoutputDirectory=$out" >&2
+      ../../../hack/maven.sh --file "$out/pom.xml" validate \
+        org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies "-DoutputDirectory=$out"
       javac -cp "$out/*" -d "$out" zookeeper/Clients.java
-      echo "3.9.6, Curator 5.9.0" ;;
+      echo "3.10.0, Curator 5.9.0" ;;
     k8s-sidecar)
       # It is released only as an image, so this takes the source of the release.
       git clone --quiet --no-checkout "${K8S_SIDECAR_GIT:-https://github.com/kiwigrid/k8s-sidecar}" "$out/source"
