@@ -7,7 +7,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
-VERSIONS = {"3": ("3.5.16", "2025.0.0"), "4": ("4.2.0", "2026.0.0")}
+VERSIONS = {"3": ("3.5.16", "2025.0.0"), "4": ("4.2.1", "2026.0.1")}
 CLOUD = "org.springframework.cloud:spring-cloud"
 CLIENT = f"{CLOUD}-starter-config"
 # What each service adds to the recipe's application, beside its folder in `services`.
