@@ -207,6 +207,14 @@ chapter("a lock passes to its waiter", async () => {
   await shows(page, /Held second exclusive · TTL 2m nobody/);
 });
 
+chapter("a lock is listed and found by the name that its clients use", async () => {
+  await shop.plugin("lock run db_migration -- true");
+  await shows(page, /^db_migration \S+ · Lease db-migration-\w+ migration \S+$/, "tbody th");
+  await audit(page);
+  await page.getByRole("searchbox").fill("db_mig");
+  await shows(page, /^db_migration$/, "tbody th p");
+});
+
 chapter("a counter keeps all its digits", async () => {
   await go(page, "counters");
   await shop.apply("DistributedCounter", "ids", { spec: { min: 0 } });

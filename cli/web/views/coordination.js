@@ -29,7 +29,11 @@ function Claims({ claims, list }) {
 }
 
 const locks = {
-  Lock: named,
+  // A name that no Lease can have is hashed.
+  Lock: ({ namespace, name, lock }) => html`
+    <p class=${lock && "message"}>${lock ?? name}</p>
+    <small class=${lock && "message"}>${namespace}${lock && ` · Lease ${name}`}</small>
+  `,
   State: (lock) => {
     if (lock.overdue) return html`<${Badge} tone="bad">Seems expired<//>`;
     return holdersOf(lock).length ? html`<${Badge} tone="good">Held<//>` : html`<${Badge}>Free<//>`;
@@ -84,8 +88,9 @@ const queues = {
   "Dead letters": messages("dead", "bad"),
 };
 
-const page = (kind, columns, lead) => () => html`<${ListPage} ...${{ kind, columns, lead }} />`;
+const page = (kind, columns, lead, keywords) => () =>
+  html`<${ListPage} ...${{ kind, columns, lead, keywords }} />`;
 
-export const Locks = page("locks", locks, "Holders, and waiters in their order.");
+export const Locks = page("locks", locks, "Holders, and waiters in their order.", (of) => of.lock);
 export const Counters = page("counters", counters, "Values, and their last writers.");
 export const Queues = page("queues", queues, "Messages, as the operator counted them last.");
