@@ -70,18 +70,25 @@ chapter("two environments stand side by side", async () => {
   assert.equal(response.status, 404);
 });
 
-chapter("an administrator chooses the namespaces", async () => {
+chapter("an administrator chooses the namespaces, and Back returns to them", async () => {
   const all = await open((await staging.dashboard("-A")).url);
   await go(all, "compare");
   await all.getByLabel("Namespace", { exact: true }).fill(production.name);
   await all.getByLabel("Other namespace").fill(staging.name);
   await all.getByRole("button", { name: "Compare" }).click();
-  await shows(
-    all,
-    /^\/pool 20 ConfigMap \S+ key values.yaml 2 ConfigMap \S+ key values.yaml$/,
-    "tbody",
-  );
+  const pools = /^\/pool 20 ConfigMap \S+ key values.yaml 2 ConfigMap \S+ key values.yaml$/;
+  await shows(all, pools, "tbody");
   await audit(all);
+  await all.getByRole("link", { name: "locks" }).click();
+  await shows(all, /^Locks$/, "h1");
+  await all.goBack();
+  await shows(all, pools, "tbody");
+  await all.getByLabel("Other namespace").fill(production.name);
+  await all.keyboard.press("Enter");
+  await shows(all, /^$/, "tbody");
+  await all.goBack();
+  await shows(all, pools, "tbody");
+  assert.equal(await all.getByLabel("Other namespace").inputValue(), staging.name);
   await all.close();
 });
 

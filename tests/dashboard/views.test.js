@@ -158,7 +158,7 @@ chapter("a confirmation does not pass to another candidate", async () => {
   await state(/Change rolled back/);
 });
 
-chapter("history has diffs and authors, and rolls back", async () => {
+chapter("history has diffs and authors, keeps them for Back, and rolls back", async () => {
   await shop.plugin("retry checkout");
   await shows(page, /6 is the candidate/);
   await shop.apply("Secret", "checkout-db", { stringData: { password: `${PASSWORD}-2` } });
@@ -177,6 +177,13 @@ chapter("history has diffs and authors, and rolls back", async () => {
   await shows(page, /Revision 7 current .*Revision 1 .*helm \(.*size: 48/);
   await audit(page);
   await page.getByRole("button", { name: /^Revision 1 / }).click();
+  await shows(page, /^Revision 1 /, "[aria-pressed=true]");
+  await page.getByLabel("Compared with").selectOption("7");
+  await shows(page, /- size: 48 \+ size: 16/, ".file");
+  await page.getByRole("link", { name: "pods" }).click();
+  await shows(page, /Who runs what/);
+  await page.goBack();
+  await shows(page, /- size: 48 \+ size: 16/, ".file");
   await act("Roll back to 1", /Pinned to revision 1/, /- size: 48 \+ size: 16/);
   await shows(page, /Change rolled back.*restores revision 1/);
   await act("Unpin", /No longer pinned/, /- size: 16 \+ size: 48/);

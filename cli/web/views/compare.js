@@ -1,8 +1,8 @@
 // `diff --to-namespace`: the keys that differ between two environments, side by side.
 
 import { useFollowed } from "../api.js";
-import { Card, Empty, Problems, TableCard, html, sentence } from "../ui.js";
-import { useState } from "../vendor/hooks.js";
+import { Card, Empty, Problems, TableCard, html, parameter, sentence } from "../ui.js";
+import { useLayoutEffect, useRef, useState } from "../vendor/hooks.js";
 import { File } from "./history.js";
 import { Notes, Value } from "./search.js";
 
@@ -18,12 +18,16 @@ export const Compare = ({ session }) => html`
   ${session && html`<${Choice} ...${session} />`}
 `;
 
-/** With -A, the user types the namespaces. The command line can fix each of the two sides. */
+/**
+ * With -A, the user types the namespaces, and the address keeps them for Back. The command line can
+ * fix each of the two sides.
+ */
 function Choice({ namespace, other }) {
-  const [{ query, round }, setChoice] = useState({
-    query: namespace && other && new URLSearchParams({ from: namespace }),
-    round: 0,
-  });
+  const sides = { from: namespace ?? parameter("from"), ...(!other && { to: parameter("to") }) };
+  const query = Object.values(sides).every(Boolean) && `${new URLSearchParams(sides)}`;
+  const [round, setRound] = useState(0);
+  const form = useRef();
+  useLayoutEffect(() => form.current?.reset(), [query]);
   if (namespace && !other) {
     return html`
       <div class="card">
@@ -33,13 +37,18 @@ function Choice({ namespace, other }) {
   }
   function submit(event) {
     event.preventDefault();
-    setChoice({ query: new URLSearchParams(new FormData(event.target)), round: round + 1 });
+    const typed = `${new URLSearchParams(new FormData(event.target))}`;
+    if (typed === query) setRound(round + 1);
+    else location.hash = `/compare?${typed}`;
   }
   const field = (label, name) => html`
-    <label class="row muted">${label} <input type="search" name=${name} required /></label>
+    <label class="row muted">
+      ${label}
+      <input type="search" name=${name} defaultValue=${sides[name]} required />
+    </label>
   `;
   return html`
-    <form class="row" onSubmit=${submit}>
+    <form class="row" ref=${form} onSubmit=${submit}>
       ${namespace && html`<input type="hidden" name="from" value=${namespace} />`}
       ${!namespace && field("Namespace", "from")}
       ${!other && field("Other namespace", "to")}

@@ -1,8 +1,7 @@
 // `history` beside `diff`.
 
 import { useFetched } from "../api.js";
-import { Ago, Badge, Card, Empty, Problems, html, shortHash, useFirst } from "../ui.js";
-import { useState } from "../vendor/hooks.js";
+import { Ago, Badge, Card, Empty, Problems, html, parameter, shortHash, useFirst } from "../ui.js";
 import { WrittenChange } from "./values.js";
 
 const MARKS = { candidate: "busy", current: "good", pinned: "warn", "rolled-back": "bad" };
@@ -18,11 +17,13 @@ export function History({
   confirm,
 }) {
   const entries = candidate ? [{ ...candidate, marks: ["candidate"] }, ...history] : history;
-  const [chosen, choose] = useState({});
+  // The address keeps the two revisions, so that Back returns to them.
+  const choose = (sides) => location.replace(`#/${path}/history?${new URLSearchParams(sides)}`);
   if (!entries.length) return html`<${Empty}>Nothing is published yet.<//>`;
-  const kept = (revision) => entries.find((entry) => entry.revision === revision)?.revision;
-  const to = kept(chosen.to) ?? entries[0].revision;
-  const from = kept(chosen.from) ?? entries.find(({ revision }) => revision < to)?.revision ?? to;
+  const kept = (side) =>
+    entries.find(({ revision }) => `${revision}` === parameter(side))?.revision;
+  const to = kept("to") ?? entries[0].revision;
+  const from = kept("from") ?? entries.find(({ revision }) => revision < to)?.revision ?? to;
   const side = (revision) => (revision === candidate?.revision ? "candidate" : revision);
   // A revert names the revision to which the sources have returned, but has not made it.
   const isReturn = ({ from, outcome }) => !from && ["Reverted", "Untried"].includes(outcome);
@@ -48,7 +49,7 @@ export function History({
         Compared with
         <select
           value=${from}
-          onChange=${(event) => choose({ to, from: Number(event.target.value) })}
+          onChange=${(event) => choose({ to, from: event.target.value })}
         >
           ${entries.map(option)}
         </select>
