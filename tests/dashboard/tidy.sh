@@ -15,7 +15,8 @@ vendor() { # NAME
 library preact/dist/preact.mjs | vendor preact.js
 library preact/hooks/dist/hooks.mjs | vendor hooks.js
 library htm/dist/htm.mjs | vendor htm.js
-(cd "$modules" && tail -n +1 preact/LICENSE htm/LICENSE) | vendor LICENSES.txt
+(echo '/* eslint-disable */' && library diff/dist/diff.min.js) | vendor diff.js
+(cd "$modules" && tail -n +1 {preact,htm,diff}/LICENSE) | vendor LICENSES.txt
 # Templates are wrapped by hand: unlike HTML, htm drops the space at a line break.
 node "$modules/prettier/bin/prettier.cjs" "$mode" --print-width 100 --log-level warn \
   --embedded-language-formatting off cli/web/*.{js,css,html} cli/web/views tests/dashboard/*.js \
