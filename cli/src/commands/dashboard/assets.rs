@@ -31,6 +31,7 @@ const FILES: &[(&str, &str)] = files![
     "views/search.js",
     "views/values.js",
     "views/workload.js",
+    "vendor/diff.js",
     "vendor/hooks.js",
     "vendor/htm.js",
     "vendor/preact.js",
