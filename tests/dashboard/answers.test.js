@@ -6,6 +6,7 @@ import { after } from "node:test";
 import { WIDE, audit, browser, chapter, go, open, shows } from "./browser.js";
 import { Namespace } from "./cluster.js";
 import { environments } from "./environments.js";
+import { simple } from "./shop.js";
 
 const [staging, production] = [await Namespace.create(), await Namespace.create()];
 const { write } = await environments(staging, production);
@@ -147,6 +148,38 @@ chapter("a shared config is marked if a dependent config has rejected its change
   await write(staging, "defaults", "timeout: never");
   await shows(page, /defaults Config in \S+ Up to date Rejected by 2 dependent configs/, "tbody");
   await audit(page);
+});
+
+chapter("a text of many lines is shown and compared by lines", async () => {
+  const text = (workers) => `# <img src=x>\nworkers ${workers};\n${"include more;\n".repeat(30)}`;
+  const proxy = async (namespace, workers, more) => {
+    await namespace.apply("ConfigMap", "proxy", { data: { "proxy.conf": text(workers) } });
+    const copied = { path: "proxy.conf", configMapKeyRef: { name: "proxy", key: "proxy.conf" } };
+    const files = [{ path: "app.yaml" }, copied];
+    await simple(namespace, "proxy", { script: text(workers) }, { files, ...more });
+    await namespace.until("proxy", (status) => status.revision === 1);
+  };
+  const changed = (from, to) =>
+    `changed @@ .{9} @@ # <img src=x> -workers ${from}; \\+workers ${to};( include more;){3}`;
+  await Promise.all([proxy(staging, 2), proxy(production, 8)]);
+  await go(page, `configs/${staging.name}/proxy/values`);
+  await shows(page, /proxy.conf/, "tbody");
+  assert.deepEqual(await page.locator(".value").allTextContents(), [text(2), text(2)]);
+  await audit(page);
+
+  await go(page, "compare");
+  await shows(page, new RegExp(`^/script ${changed(2, 8)} proxy.conf ${changed(2, 8)}$`), ".file");
+  await shows(page, /\/proxy.conf 32 lines ConfigMap \S+ 32 lines/, "tbody");
+  assert.equal(await page.locator("main img").count(), 0);
+  await audit(page);
+
+  await proxy(staging, 2, { suspend: true });
+  await staging.until("proxy", (status) => status.phase === "Suspended");
+  await proxy(staging, 4, { suspend: true });
+  const admin = await open((await staging.dashboard()).url);
+  await go(admin, `configs/${staging.name}/proxy/values`);
+  await shows(admin, new RegExp(`^(/\\S+, written ${changed(2, 4)} ?){2}$`), ".file");
+  await admin.close();
 });
 
 chapter("no response has had anything of a Secret", async () => {

@@ -3,8 +3,8 @@
 import { useFollowed } from "../api.js";
 import { Card, Empty, Problems, TableCard, html, parameter, sentence } from "../ui.js";
 import { useLayoutEffect, useRef, useState } from "../vendor/hooks.js";
-import { File } from "./history.js";
-import { Notes, Value } from "./search.js";
+import { File, TextDiff, differByLines } from "./history.js";
+import { Notes, Value, textOf } from "./search.js";
 
 const HOW_TO_START = "start the dashboard with `--to-namespace`, `--to-context` or `-A`.";
 
@@ -83,20 +83,29 @@ function Pair({ from, to, keys, files = [], labels }) {
   }
   const cell = (row, isUnknown) =>
     row
-      ? html`<p class="message"><${Value} ...${row} /></p><small>${row.origin}</small>`
+      ? html`<div class="message"><${Value} ...${row} isFolded /></div><small>${row.origin}</small>`
       : html`<em class="muted">${isUnknown ? "unknown or secret" : "not set"}</em>`;
   const columns = {
     Key: ({ key }) => html`<code class="message">${key}</code>`,
     [`In ${labels.from}`]: (key) => cell(key.from, key.unknown),
     [`In ${labels.to}`]: (key) => cell(key.to, key.unknown),
   };
+  // The plugin has compared the keys that are whole files.
+  const values = keys
+    .filter(({ key }) => !files.some(({ path }) => key === `/${path}`))
+    .map(({ key, from, to }) => ({ title: key, texts: [from?.value, to?.value].map(textOf) }))
+    .filter(({ texts }) => differByLines(texts));
+  const diffs = [
+    ...values.map((value) => html`<${TextDiff} ...${value} />`),
+    ...files.map((file) => html`<${File} ...${file} />`),
+  ];
   const texts = html`
-    <${Card} title="Files of ${name}, from ${labels.from} to ${labels.to}">
-      <div class="body stack">${files.map((file) => html`<${File} ...${file} />`)}</div>
+    <${Card} title="Lines of ${name}, from ${labels.from} to ${labels.to}">
+      <div class="body stack">${diffs}</div>
     <//>
   `;
   return html`
     <${TableCard} title=${name} columns=${columns} rows=${keys} />
-    ${files.length > 0 && texts}
+    ${diffs.length > 0 && texts}
   `;
 }

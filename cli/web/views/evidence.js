@@ -3,7 +3,7 @@
 import { useFetched } from "../api.js";
 import { Card, Problems, html } from "../ui.js";
 import { useEffect, useState } from "../vendor/hooks.js";
-import { File } from "./history.js";
+import { File, TextDiff, differByLines } from "./history.js";
 
 /** The operator stores a log a moment after its verdict. */
 const LOG_DELAY_MILLIS = 3000;
@@ -39,12 +39,15 @@ export function Evidence({ path, version, hasFailed, title, logTitle }) {
   `;
 }
 
-const Field = ({ field, values: [before, after] }) => html`
-  <div class="file">
-    <div class="row"><h3><code>${field}</code></h3></div>
-    <pre><del>-${before}</del><ins>+${after}</ins></pre>
-  </div>
-`;
+function Field({ field, values }) {
+  if (differByLines(values)) return html`<${TextDiff} title=${field} texts=${values} />`;
+  return html`
+    <div class="file">
+      <div class="row"><h3><code>${field}</code></h3></div>
+      <pre><del>-${values[0]}</del><ins>+${values[1]}</ins></pre>
+    </div>
+  `;
+}
 
 const Log = ({ pod, name, log, message }) => html`
   <div class="file">

@@ -2,10 +2,15 @@
 
 import { useFetched } from "../api.js";
 import { Ago, Badge, Card, Empty, Problems, html, parameter, shortHash, useFirst } from "../ui.js";
+import "../vendor/diff.js";
+import { useMemo } from "../vendor/hooks.js";
+import { hasLines } from "./search.js";
 import { WrittenChange } from "./values.js";
 
 const MARKS = { candidate: "busy", current: "good", pinned: "warn", "rolled-back": "bad" };
 const CHANGES = { added: "good", removed: "bad", changed: "busy" };
+/** The page stands still while it compares two texts. */
+const DIFF_MILLIS = 500;
 
 export function History({
   path,
@@ -119,7 +124,22 @@ function Diff({ path }) {
   `;
 }
 
-export function File({ path, change, secret, hiddenChange, mode, binary, diff = "" }) {
+/** Whether two values are different texts that are best compared by lines. */
+export const differByLines = (texts) =>
+  texts.every((text) => text !== undefined) && texts[0] !== texts[1] && texts.some(hasLines);
+
+/** Compares two texts by lines, as the plugin does for files. */
+export function TextDiff({ title, texts: [before, after] }) {
+  const diff = useMemo(() => {
+    const { createPatch, FILE_HEADERS_ONLY } = globalThis.Diff;
+    const options = { context: 3, timeout: DIFF_MILLIS, headerOptions: FILE_HEADERS_ONLY };
+    return createPatch("value", before, after, undefined, undefined, options);
+  }, [before, after]);
+  const note = !diff && "too many lines differ to show them";
+  return html`<${File} path=${title} change="changed" diff=${diff} note=${note} />`;
+}
+
+export function File({ path, change, secret, hiddenChange, mode, binary, note, diff = "" }) {
   // The first two lines name the file.
   const [lines, more] = useFirst(diff.split("\n").slice(2, -1), 400);
   const notes = [
@@ -127,6 +147,7 @@ export function File({ path, change, secret, hiddenChange, mode, binary, diff = 
     hiddenChange && "their lines have changed too",
     mode && `mode ${mode.join(" → ")}`,
     binary,
+    note,
   ];
   const line = (text) =>
     html`<${{ "+": "ins", "-": "del", " ": "span" }[text[0]] ?? "small"}>${text}<//>`;

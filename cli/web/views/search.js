@@ -8,9 +8,31 @@ import { useEffect, useState } from "../vendor/hooks.js";
 const PAUSE_MILLIS = 400;
 const MAX_NOTES = 5;
 
-/** A value, with what is uncertain about it. */
-export const Value = ({ value, unconfirmed, published = true, part }) => html`
-  <code class="value">${marked(value ?? "", part)}</code>
+/** The text of a value that is a string. Values arrive as JSON. */
+export const textOf = (value) => (value?.startsWith('"') ? JSON.parse(value) : undefined);
+
+export const hasLines = (text) => Boolean(text?.trimEnd().includes("\n"));
+
+/** A value, or only the number of its lines. */
+export function brief(value) {
+  const text = textOf(value);
+  return hasLines(text) ? count(text.replace(/\n$/, "").split("\n").length, "line") : value;
+}
+
+function Text({ value, part, isFolded }) {
+  const text = textOf(value);
+  if (!hasLines(text)) return html`<code class="value">${marked(value ?? "", part)}</code>`;
+  const lines = html`
+    <pre class="value lines" role="group" aria-label=${brief(value)} tabindex="0">
+      ${part ? text.split(/(?<=\n)/).map((line) => marked(line, part)) : text}
+    </pre>
+  `;
+  return isFolded ? html`<details><summary>${brief(value)}</summary>${lines}</details>` : lines;
+}
+
+/** A value, with what is uncertain about it. Beside a diff, a text of many lines `isFolded`. */
+export const Value = ({ value, unconfirmed, published = true, part, isFolded }) => html`
+  <${Text} ...${{ value, part, isFolded }} />
   ${unconfirmed && html` <${Badge} tone="warn">may be overridden<//>`}
   ${!published && html` <${Badge} tone="warn">as written<//>`}
 `;
@@ -39,7 +61,7 @@ const columnsFor = (text) => ({
     <small>in ${namespace}</small>
   `,
   Key: ({ key }) => html`<code class="message">${marked(key, text)}</code>`,
-  Value: (row) => html`<p class="message"><${Value} ...${row} part=${text} /></p>`,
+  Value: (row) => html`<div class="message"><${Value} ...${row} part=${text} /></div>`,
   Origin: ({ origin }) => origin,
 });
 

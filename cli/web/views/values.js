@@ -16,7 +16,8 @@ import {
 } from "../ui.js";
 import { useLayoutEffect, useRef, useState } from "../vendor/hooks.js";
 import { subjectOf } from "./account.js";
-import { Value } from "./search.js";
+import { TextDiff, differByLines } from "./history.js";
+import { Value, brief, textOf } from "./search.js";
 
 const TONES = ["plain", "busy", "violet", "good", "warn"];
 /** How many keys of one source a status names. */
@@ -53,10 +54,24 @@ function withHitAmong(size, rows = []) {
 
 const keyCell = ({ key }) => html`<code class="message"><${Name} pointer=${key}>${key}<//></code>`;
 
+const STAGES = { onTrial: "on trial", written: "written" };
+
+/** The texts of many lines that differ from the published ones. */
+function changedTexts(row) {
+  const isRepeated = (stage) => stage === "written" && row.written?.value === row.onTrial?.value;
+  return Object.entries(STAGES)
+    .filter(([stage]) => !isRepeated(stage))
+    .map(([stage, words]) => ({
+      title: `${row.key}, ${words}`,
+      texts: [row.published?.value, row[stage]?.value].map(textOf),
+    }))
+    .filter(({ texts }) => differByLines(texts));
+}
+
 function Differences({ rows }) {
   const stage = (name) => (row) =>
     row[name]?.value
-      ? html`<p class="message"><${Value} value=${row[name].value} /></p>`
+      ? html`<div class="message"><${Value} value=${row[name].value} isFolded /></div>`
       : html`<em class="muted">${row[name] ? "not set" : "unknown"}</em>`;
   const columns = {
     Key: keyCell,
@@ -65,13 +80,20 @@ function Differences({ rows }) {
     Written: stage("written"),
     "Written in": ({ origin }) => origin,
   };
-  return html`<${TableCard} title="Not published" columns=${columns} rows=${rows} />`;
+  const diffs = rows.flatMap(changedTexts).map((value) => html`<${TextDiff} ...${value} />`);
+  const lines = html`
+    <${Card} title="Lines that are not published"><div class="body stack">${diffs}</div><//>
+  `;
+  return html`
+    <${TableCard} title="Not published" columns=${columns} rows=${rows} />
+    ${diffs.length > 0 && lines}
+  `;
 }
 
 function Explanation({ copiedValues, differences, ...layered }) {
   const columns = {
     Key: keyCell,
-    Value: (row) => html`<p class="message"><${Value} ...${row} /></p>`,
+    Value: (row) => html`<div class="message"><${Value} ...${row} /></div>`,
     Origin: ({ origin }) => origin,
   };
   const copied = withHitAmong(50, copiedValues);
@@ -85,7 +107,12 @@ function Explanation({ copiedValues, differences, ...layered }) {
 /** The last change for a user who may not read the files: its keys with their new values. */
 export function WrittenChange({ change, keys, unknown }) {
   const mayHaveMore = change.sources?.some(({ keys = [] }) => keys.length >= MAX_CHANGED_KEYS);
-  const item = (row) => html`
+  const item = (row) => {
+    const texts = [row.old, row.value].map(textOf);
+    if (!differByLines(texts)) return inOneLine(row);
+    return html`<li><${TextDiff} title=${row.key} texts=${texts} /></li>`;
+  };
+  const inOneLine = (row) => html`
     <li>
       <code>${row.key}: </code>
       ${row.old && html`<${Value} value=${row.old} />${" → "}`}
@@ -195,7 +222,7 @@ function leaf(name, key, badge) {
   let shown = html`<${Value} value=${value ?? unconfirmedValue} unconfirmed=${unconfirmedValue} />`;
   const earlier = (setting) =>
     (setting.inherited ? setting.origin : setting.layer) +
-    (setting.value ? ` (${setting.value})` : "");
+    (setting.value ? ` (${brief(setting.value)})` : "");
   const overrides = overridden.map(earlier).join(", ");
   if (secret)
     shown = html`
