@@ -3,7 +3,7 @@
 import { useListened, useLive } from "./api.js";
 import { useState } from "./vendor/hooks.js";
 import htm from "./vendor/htm.js";
-import { h } from "./vendor/preact.js";
+import { createContext, h } from "./vendor/preact.js";
 
 export const html = htm.bind(h);
 
@@ -93,11 +93,52 @@ export const Notice = ({ tone = "warn", children }) => html`
   </div>
 `;
 
-export const Problems = ({ problems }) => html`
-  <div role="alert" class="stack problems">
-    ${problems.map((text) => text && html`<${Notice}>${sentence(text)}<//>`)}
-  </div>
-`;
+const KINDS = ["ConfigMaps", "ConfigReplicas", "DistributedConfigs", "DaemonSets", "StatefulSets"];
+
+function kindOf(resource) {
+  if (resource === "pods/log") return "the logs of Pods";
+  const kind = KINDS.find((kind) => kind.toLowerCase() === resource);
+  return kind ?? resource.replace(/^./, (letter) => letter.toUpperCase());
+}
+
+/**
+ * Takes apart a problem that only says what the user may not read, in the words of the API server
+ * or of the plugin. A refused write is none: its reason must be shown in full.
+ */
+export function refusalIn(problem) {
+  const [, lack, reason] = (problem || "").match(/^(?:(the .+?) is not shown: )?(.*)/s);
+  const [, verb, resource] =
+    reason.match(/ cannot (get|list|watch) resource "([\w/]+)".* \(403\)/s) ?? [];
+  const own = lack ? /^you may not (read .+)$/ : /^you may not (list \w+)$/;
+  const right = verb
+    ? `${verb === "get" ? "read" : "list"} ${kindOf(resource)}`
+    : reason.match(own)?.[1];
+  return right && { right, lack: lack?.replace(/^the log of .*/, "the log of a failed pod") };
+}
+
+const list = (type, words) => new Intl.ListFormat("en", { type }).format(new Set(words));
+
+function noteOn(refusals) {
+  const rights = refusals.map(({ right }) => right);
+  const lacks = refusals.flatMap(({ lack }) => lack ?? []);
+  const effect = lacks.length ? `, so this page lacks ${list("conjunction", lacks)}` : "";
+  return `you may not ${list("disjunction", rights)}${effect}.`;
+}
+
+/** Shows each problem, and one note for all that the user may not read. */
+export function Problems({ problems }) {
+  const refusals = problems.map(refusalIn).filter(Boolean);
+  const others = problems.filter((text) => text && !refusalIn(text));
+  return html`
+    <div role="alert" class="stack problems">
+      ${others.map((text) => html`<${Notice}>${sentence(text)}<//>`)}
+      ${refusals.length > 0 && html`<${Notice} tone="plain">${sentence(noteOn(refusals))}<//>`}
+    </div>
+  `;
+}
+
+/** Has the function by which a part of a page adds its refusals to the note of the page. */
+export const Refusals = createContext();
 
 export const Empty = ({ children }) => html`<p class="empty">${children}</p>`;
 

@@ -147,6 +147,13 @@ chapter("a user who may not read the files can still act", async () => {
   await shows(page, /^Change rolled back$/, ".title .phase");
 });
 
+chapter("that user gets one note on all that they may not read", async () => {
+  const rights = "list ConfigReplicas, list Pods, or read Secrets";
+  const lacks = "the difference and the log of a failed pod";
+  await shows(page, new RegExp(`^You may not ${rights}, so this page lacks ${lacks}.$`), ".notice");
+  await audit(page);
+});
+
 chapter("a change that is kept although it crashes the pods is failing", async () => {
   await visit({ url });
   await configure({ rollout: { strategy: "Immediate", maxRejected: "100%" } });

@@ -1,7 +1,8 @@
 // The page of one config: that of its workload, or else its tabs.
 
 import { useLive } from "../api.js";
-import { Empty, Problems, html } from "../ui.js";
+import { Empty, Problems, Refusals, html } from "../ui.js";
+import { useState } from "../vendor/hooks.js";
 import { Rejections, State } from "./account.js";
 import { Buttons, useConfirmation } from "./actions.js";
 import { History } from "./history.js";
@@ -13,9 +14,15 @@ import { Workload } from "./workload.js";
 const TABS = { rollout: Rollout, pods: Pods, values: Values, history: History };
 
 export function Config(route) {
-  const live = useLive(route.path);
-  const { workload, account } = live.data?.status ?? {};
-  return html`<${workload && account ? Workload : Tabs} ...${route} ...${live} />`;
+  const { data, problems } = useLive(route.path);
+  const [refusals, setRefusals] = useState([]);
+  const { workload, account } = data?.status ?? {};
+  const Page = workload && account ? Workload : Tabs;
+  return html`
+    <${Refusals.Provider} value=${setRefusals}>
+      <${Page} ...${route} data=${data} problems=${[...problems, ...refusals]} />
+    <//>
+  `;
 }
 
 function Tabs({ path, namespace, name, tab, data, problems }) {

@@ -1,8 +1,8 @@
 // What a change has changed, and the log of a pod or the output of a check that failed with it.
 
 import { useFetched } from "../api.js";
-import { Card, Problems, html } from "../ui.js";
-import { useEffect, useState } from "../vendor/hooks.js";
+import { Card, Problems, Refusals, html, refusalIn } from "../ui.js";
+import { useContext, useEffect, useLayoutEffect, useState } from "../vendor/hooks.js";
 import { File, TextDiff, differByLines } from "./history.js";
 
 /** The operator stores a log a moment after its verdict. */
@@ -21,9 +21,21 @@ function useEvidence(path, version, hasFailed) {
   return result;
 }
 
+/** Hands the refusals to the page, and returns the other problems. */
+function useWithoutRefusals(problems) {
+  const report = useContext(Refusals);
+  const refusals = problems.filter(refusalIn);
+  useLayoutEffect(() => {
+    report(refusals);
+    return () => report([]);
+  }, [refusals.join()]);
+  return problems.filter((text) => !refusalIn(text));
+}
+
 export function Evidence({ path, version, hasFailed, title, logTitle }) {
   const { data, error } = useEvidence(path, version, hasFailed);
   const { fields = [], files = [], pod, containers = [], notes = [] } = data ?? {};
+  const problems = useWithoutRefusals([error, ...notes]);
   const compared = fields.filter((field) => field.values);
   const difference = [
     ...compared.map((field) => html`<${Field} ...${field} />`),
@@ -33,7 +45,7 @@ export function Evidence({ path, version, hasFailed, title, logTitle }) {
   const card = (title, parts) =>
     parts.length > 0 && html`<${Card} title=${title}><div class="body stack">${parts}</div><//>`;
   return html`
-    <${Problems} problems=${[error, ...notes]} />
+    <${Problems} problems=${problems} />
     ${card(logTitle, logs)}
     ${card(title, difference)}
   `;
