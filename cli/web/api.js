@@ -40,12 +40,14 @@ export async function call(path, options) {
 
 /**
  * Fetches a document, and again when `version` changes or an outage ends. If it `follows`, it also
- * does so after a pause, which grows with the time that the answer takes.
+ * does so after a pause, which grows with the time that the answer takes. Without a path, there is
+ * no request.
  */
 export function useFetched(path, version, { follows = false } = {}) {
   const [result, setResult] = useState({});
   const epoch = useListened("recovered", () => outages);
   useEffect(() => {
+    if (!path) return;
     const end = new AbortController();
     let timer;
     async function load() {

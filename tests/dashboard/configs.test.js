@@ -107,7 +107,7 @@ chapter("a rule holds a change until it is allowed, and its markup stays text", 
   await shows(page, /Rolled back .*pre-publish check/, CHANGES);
 });
 
-chapter("Undo takes back the last change, and sets no pin", async () => {
+chapter("Undo rolls back the last change, and sets no pin", async () => {
   await ask("Undo");
   await confirm(difference(50, 20));
   await reaches("Change rolled back", "bad", ["Retry"]);

@@ -13,7 +13,7 @@ after(() => browser.close());
 const state = (pattern) => shows(page, pattern, ".title .phase");
 const configure = (name, size) => shop.apply("ConfigMap", name, { data: { POOL_SIZE: size } });
 
-function deploy(name, mode) {
+function deploy(name, mode, map = name) {
   const annotations = {
     "quorate.io/protect": "releases",
     "quorate.io/settle-time": "1s",
@@ -23,7 +23,7 @@ function deploy(name, mode) {
     name: "app",
     image: "none",
     env: [{ name: "MODE", value: mode }],
-    envFrom: [{ configMapRef: { name } }],
+    envFrom: [{ configMapRef: { name: map } }],
   };
   const labels = { app: name };
   const template = { metadata: { labels }, spec: { containers: [container] } };
@@ -53,11 +53,15 @@ async function running(name) {
   return pod;
 }
 
-async function act(button, difference) {
+async function ask(button, difference) {
   await page.getByRole("button", { name: button, exact: true }).click();
   await shows(page, new RegExp(`^${button} `), "dialog");
   await shows(page, difference, ".preview");
   assert.doesNotMatch(await page.locator("dialog").innerText(), SIDECAR_WORDS);
+}
+
+async function act(button, difference) {
+  await ask(button, difference);
   await page.locator("dialog .primary").click();
   await page.getByRole("button", { name: "Dismiss" }).click();
 }
@@ -83,7 +87,25 @@ test("a halted release shows its difference and its log, also after the rollback
   await shows(page, /Rolled back the failed change .* Halted/, "[aria-label=Changes]");
 });
 
-test("a change of a ConfigMap bakes, and buttons take it back and try it again", async () => {
+test("the dialogs of a release show its variable and its ConfigMap", async () => {
+  const release =
+    /^What the release changes: variable MODE -ok \+leak \S+SIZE changed .*-16 .*\+0[^+]*$/;
+  await running("cart");
+  await deploy("cart", "leak", "cart-2");
+  await configure("cart-2", "0");
+  const canary = await newPod("cart");
+  await shop.report(canary, true);
+  await ask("Halt", release);
+  await audit(page);
+  await page.locator("dialog .primary").click();
+  await state(/halted/);
+  for (const button of ["Retry", "Let through"]) {
+    await ask(button, release);
+    await page.getByRole("button", { name: "Cancel" }).click();
+  }
+});
+
+test("a change of a ConfigMap bakes, and buttons roll it back and try it again", async () => {
   await running("api");
   await configure("api", "0");
   await shop.report(await newPod("api"), true);

@@ -160,6 +160,8 @@ test("the verdict from before a command is not shown as its answer", async () =>
   await visit("retried");
   await page.getByRole("button", { name: "Retry" }).click();
   await shows(page, /^Retry the change of \S+\/retried\? .* is tried again/, "dialog");
+  // Without its ReplicaSets, only the name of the field is known.
+  await shows(page, /variable MODE changed values are not shown$/, ".preview");
   await page.locator("dialog .primary").click();
   await shows(page, /has not answered the last command/, ".account h2");
   await says(".title .phase", "command sent");

@@ -208,6 +208,9 @@ function Bake({ seconds, endsAt }) {
   `;
 }
 
+/** The path of the evidence for the account's change. After a return, there is none for it. */
+export const evidencePath = (path, { revertedChange }) => !revertedChange && `${path}/evidence`;
+
 export function ChangeEvidence({ path, status }) {
   if (!isKnown(status)) return null;
   const { account, revertedChange } = status;

@@ -3,6 +3,8 @@
 import { call, useFetched } from "../api.js";
 import { Badge, Icon, Notice, Problems, html, sentence } from "../ui.js";
 import { useLayoutEffect, useRef, useState } from "../vendor/hooks.js";
+import { evidencePath } from "./account.js";
+import { Field, fieldsOf } from "./evidence.js";
 import { File } from "./history.js";
 import { WrittenChange } from "./values.js";
 
@@ -26,6 +28,8 @@ export const WORKLOAD_ACTIONS = {
 };
 /** Actions that give way to a milder one. */
 const MILDER = { forcePromote: "promote" };
+/** Actions that decide on a change as a whole, including its pod template. */
+const VERDICTS = ["retry", "forcePromote", "abort"];
 
 export function Buttons({ offers, rights, confirm, actions = ACTIONS }) {
   if (!rights.patch) return html`<${Badge}>Read-only<//>`;
@@ -43,9 +47,12 @@ export function Buttons({ offers, rights, confirm, actions = ACTIONS }) {
   return html`<div class="row" role="group" aria-label="Actions">${shown.map(button)}</div>`;
 }
 
-/** `confirm(offer)` opens the dialog. It keeps that offer, whatever happens to the config. */
-export function useConfirmation(path, title, actions = ACTIONS) {
-  const [{ offer, effect }, setState] = useState({});
+/**
+ * `confirm(offer)` opens the dialog. It keeps that offer and that status, whatever happens to the
+ * config.
+ */
+export function useConfirmation(path, title, currentStatus, actions = ACTIONS) {
+  const [{ offer, status, effect }, setState] = useState({});
   const toast =
     effect &&
     html`
@@ -57,23 +64,34 @@ export function useConfirmation(path, title, actions = ACTIONS) {
     `;
   const onEnd = (effect) => setState({ effect });
   return {
-    confirm: (offer) => setState({ offer }),
+    confirm: (offer) => setState({ offer, status: currentStatus }),
     dialog: html`
-      ${offer && html`<${Dialog} ...${{ path, title, actions, offer, onEnd }} />`}
+      ${offer && html`<${Dialog} ...${{ path, title, status, actions, offer, onEnd }} />`}
       <div role="status" class="toasts">${toast}</div>
     `,
   };
 }
 
-function Dialog({ path, title, actions, offer: { request, effect }, onEnd }) {
+function Dialog({ path, title, status, actions, offer: { request, effect }, onEnd }) {
   const dialog = useRef();
   const [{ isSent, error }, setState] = useState({});
   useLayoutEffect(() => dialog.current.showModal(), []);
   const { label, question = label, look = "" } = actions[request.action];
   const query = new URLSearchParams(request);
   const preview = useFetched(`${path}/preview?${query}`);
+  const change = status.workload && status.account?.change;
+  const isRelease = VERDICTS.includes(request.action) && change?.fields?.length > 0;
+  const pathOfEvidence = isRelease && evidencePath(path, status);
+  const evidence = useFetched(pathOfEvidence);
+  const isLoaded = [preview, ...(pathOfEvidence ? [evidence] : [])].every(
+    ({ data, error }) => data || error,
+  );
   // Nobody confirms before the warnings are shown.
-  const isBusy = isSent || !(preview.data || preview.error);
+  const isBusy = isSent || !isLoaded;
+  const difference =
+    isRelease && isLoaded
+      ? html`<${Release} change=${change} preview=${preview} evidence=${evidence.data} />`
+      : html`<${Preview} ...${isLoaded && preview} />`;
   async function send() {
     if (isBusy) return;
     setState({ isSent: true });
@@ -95,7 +113,7 @@ function Dialog({ path, title, actions, offer: { request, effect }, onEnd }) {
         <h2 id="question">${question} ${title}?</h2>
         <p id="effect">${sentence(effect)}.</p>
         ${preview.data?.warnings.map((text) => html`<${Notice}>${sentence(text)}.<//>`)}
-        <${Preview} ...${preview} />
+        ${difference}
         <${Problems} problems=${[error]} />
         <div class="row answers">
           <button autofocus disabled=${isSent} onClick=${() => dialog.current.close()}>
@@ -105,6 +123,25 @@ function Dialog({ path, title, actions, offer: { request, effect }, onEnd }) {
         </div>
       </div>
     </dialog>
+  `;
+}
+
+/** What a release changes in the pod template and in the files. */
+function Release({ change, preview, evidence }) {
+  // A retry also brings the edits that were made after the release.
+  const all = [...(evidence?.files ?? []), ...(preview.data?.files ?? [])];
+  const files = new Map(all.map((file) => [JSON.stringify(file), file])).values();
+  const lacksFiles = change.sources?.length > 0 && !all.length;
+  const hasSubstitute = preview.error || preview.data.missing || preview.data.keys;
+  return html`
+    <div class="preview" role="group" aria-label="What the release changes" tabindex="0">
+      <div class="stack">
+        <p class="muted">What the release changes:</p>
+        ${fieldsOf(change, evidence).map((field) => html`<${Field} ...${field} />`)}
+        ${[...files].map((file) => html`<${File} ...${file} />`)}
+      </div>
+    </div>
+    ${lacksFiles && hasSubstitute && html`<${Preview} ...${preview} />`}
   `;
 }
 

@@ -26,9 +26,9 @@ export function Config(route) {
 }
 
 function Tabs({ path, namespace, name, tab, data, problems }) {
-  const { confirm, dialog } = useConfirmation(path, `${namespace}/${name}`);
-  const current = Object.hasOwn(TABS, tab) ? tab : "rollout";
   const status = data?.status;
+  const { confirm, dialog } = useConfirmation(path, `${namespace}/${name}`, status);
+  const current = Object.hasOwn(TABS, tab) ? tab : "rollout";
   const link = (to) => html`
     <a href="#/${path}/${to}" class="kind" aria-current=${to === current && "page"}>${to}</a>
   `;

@@ -51,7 +51,12 @@ export function Evidence({ path, version, hasFailed, title, logTitle }) {
   `;
 }
 
-function Field({ field, values }) {
+/** All fields of a change. Only their names are known if the two pod templates were not read. */
+export const fieldsOf = (change, evidence) =>
+  evidence?.fields.length ? evidence.fields : (change.fields ?? []).map((field) => ({ field }));
+
+export function Field({ field, values }) {
+  if (!values) return html`<${File} path=${field} change="changed" note="values are not shown" />`;
   if (differByLines(values)) return html`<${TextDiff} title=${field} texts=${values} />`;
   return html`
     <div class="file">

@@ -22,7 +22,7 @@ export function Workload({ path, namespace, tab, data, problems }) {
   const { status, changes } = data;
   const { workload } = status;
   const title = `${namespace}/${workload.name}`;
-  const { confirm, dialog } = useConfirmation(path, title, WORKLOAD_ACTIONS);
+  const { confirm, dialog } = useConfirmation(path, title, status, WORKLOAD_ACTIONS);
   if (tab === "values") {
     return html`
       <header class="title">
