@@ -237,6 +237,6 @@ export function ListPage({ kind, lead, columns, summary, order, keywords, below,
     <${Problems} problems=${problems} />
     ${data?.items.length > 0 && summary?.(data.items)}
     ${body && html`<div class="card">${body}</div>`}
-    ${below?.(filter)}
+    ${below?.(filter, data?.items ?? [])}
   `;
 }

@@ -66,7 +66,7 @@ async function act(button, difference) {
   await page.getByRole("button", { name: "Dismiss" }).click();
 }
 
-test("a halted release shows its difference and its log, also after the rollback", async () => {
+test("a halt shows both values, and the difference and the log stay after the rollback", async () => {
   const old = await running("web");
   await deploy("web", "leak");
   const canary = await newPod("web");
@@ -79,6 +79,14 @@ test("a halted release shows its difference and its log, also after the rollback
   await shows(page, evidence, ".file");
   assert.doesNotMatch(await page.locator("main").innerText(), SIDECAR_WORDS);
   await audit(page);
+
+  await page.getByRole("link", { name: "The values in its ConfigMaps" }).click();
+  await shows(page, /^\/MODE "ok" old pods "leak" halted release .*SIZE "16" ConfigMap/, "tbody");
+  await shows(page, /all on the old version.* to the halted release \(\+\) variable MODE -ok/);
+  await audit(page);
+  await go(page, "configs?q=leak");
+  await shows(page, /\/MODE "leak" in the halted release/, "tbody");
+  await go(page, `configs/${shop.name}/deployment-web`);
 
   await deploy("web", "ok");
   await shows(page, new RegExp(`${canary} crashed`), fact("Why it failed"));
@@ -103,6 +111,9 @@ test("the dialogs of a release show its variable and its ConfigMap", async () =>
     await ask(button, release);
     await page.getByRole("button", { name: "Cancel" }).click();
   }
+  await page.getByRole("link", { name: "The values in its ConfigMaps" }).click();
+  await shows(page, /\/POOL_SIZE "0" halted release/, "tbody");
+  await shows(page, /POOL_SIZE changed .*-16 .*\+0/, ".file");
 });
 
 test("a change of a ConfigMap bakes, and buttons roll it back and try it again", async () => {

@@ -53,6 +53,22 @@ export const lacksPods = (account) => readyPods(account) < account.desired;
 
 export const isKnown = ({ account }) => Boolean(account) && account.state !== "Unknown";
 
+const UNFINISHED = ["Waiting", "Trying", "RollingOut", "Halted", "Failing"];
+
+/** Whether the values of a workload include a change that its old pods lack. */
+export function hasTwoVersions({ workload, account, revision }) {
+  if (!workload || !account?.change || !UNFINISHED.includes(account.state)) return false;
+  const { state, change, pods = [] } = account;
+  const hasOldPods = state === "Halted" || pods.some(({ version }) => version === "Old");
+  return hasOldPods && (change.fields?.length > 0 || change.to?.revision === revision);
+}
+
+/** Names the version that such values belong to. */
+export const newVersionOf = ({ account }) =>
+  account.state === "Halted"
+    ? { name: "halted release", tone: "bad" }
+    : { name: "new version", tone: "busy" };
+
 /** Green means that no pod is missing, and that nothing else is reported. */
 export function toneOf({ account, workload, outcome, awaitsCommand }) {
   if (!account) return PLAIN_STATES[outcome].tone;

@@ -115,7 +115,7 @@ export const Configs = () => html`
     kind="configs"
     lead="Workloads and configs that need a person come first."
     prompt="Search names, keys and values"
-    below=${(text) => text && html`<${Matches} text=${text} />`}
+    below=${(text, items) => text && html`<${Matches} text=${text} items=${items} />`}
     ...${{ columns, summary, order, keywords }}
   />
 `;

@@ -3,6 +3,7 @@
 import { useFollowed } from "../api.js";
 import { Badge, Card, Empty, Problems, Table, count, html, marked } from "../ui.js";
 import { useEffect, useState } from "../vendor/hooks.js";
+import { hasTwoVersions, newVersionOf } from "./account.js";
 
 /** A search reads all configs, so it waits until the user has stopped typing. */
 const PAUSE_MILLIS = 400;
@@ -42,18 +43,26 @@ export function Notes({ notes = [] }) {
   return html`<${Problems} problems=${[...notes.slice(0, MAX_NOTES), more]} />`;
 }
 
-export function Matches({ text }) {
+/** `items` has the status of each config. */
+export function Matches({ text, items }) {
   const [settled, setSettled] = useState();
   useEffect(() => {
     const timer = setTimeout(setSettled, PAUSE_MILLIS, text);
     return () => clearTimeout(timer);
   }, [text]);
-  return settled === text ? html`<${Results} text=${text} />` : html`<${Searching} />`;
+  return settled === text ? html`<${Results} ...${{ text, items }} />` : html`<${Searching} />`;
 }
 
 const Searching = () => html`<${Card} title="Keys and values"><${Empty}>Searching…<//><//>`;
 
-const columnsFor = (text) => ({
+/** Marks a value that the old pods of its workload may lack. */
+function versionOf({ namespace, name }, items) {
+  const status = items.find((item) => item.namespace === namespace && item.name === name);
+  const version = status && hasTwoVersions(status) && newVersionOf(status);
+  return version && html` <${Badge} tone=${version.tone}>in the ${version.name}<//>`;
+}
+
+const columnsFor = (text, items) => ({
   Name: ({ namespace, name, workload, key }) => html`
     <a href="#/configs/${namespace}/${name}/values?${new URLSearchParams({ key })}">
       ${workload ?? name}
@@ -61,15 +70,17 @@ const columnsFor = (text) => ({
     <small>in ${namespace}</small>
   `,
   Key: ({ key }) => html`<code class="message">${marked(key, text)}</code>`,
-  Value: (row) => html`<div class="message"><${Value} ...${row} part=${text} /></div>`,
+  Value: (row) => html`
+    <div class="message"><${Value} ...${row} part=${text} />${versionOf(row, items)}</div>
+  `,
   Origin: ({ origin }) => origin,
 });
 
-function Results({ text }) {
+function Results({ text, items }) {
   const { data, error } = useFollowed(`search?${new URLSearchParams({ text })}`);
   if (error) return html`<${Problems} problems=${[error]} />`;
   if (!data) return html`<${Searching} />`;
-  const columns = columnsFor(text);
+  const columns = columnsFor(text, items);
   const configs = count(data.configs, "config");
   const scope = html`<p class="muted">${configs} searched, without Secrets</p>`;
   return html`

@@ -23,16 +23,24 @@ const TONES = ["plain", "busy", "violet", "good", "warn"];
 /** How many keys of one source a status names. */
 const MAX_CHANGED_KEYS = 8;
 
-export function Values({ path, status, generation }) {
-  const version = [generation, status.revision, status.candidate?.revision, status.phase].join();
+/** `copied` may give the table of copied values another `title`, and another `cell` for a value. */
+export function Values({ path, status, generation, copied }) {
+  const version = [
+    generation,
+    status.revision,
+    status.candidate?.revision,
+    status.phase,
+    status.account?.change?.time,
+  ].join();
   const { data, error } = useFollowed(`${path}/values`, version);
-  // Without a revision, the note of published values only confirms that the pods have them.
-  const isConfirmation = data?.published && !data.revision;
+  // Without a revision, the note of published values only confirms that the pods have them. The
+  // caller that names the version has warned already.
+  const isConfirmation = data?.published && (!data.revision || copied);
   const unknown = (data?.unknown ?? []).map(unknownText);
   return html`
     <${Problems} problems=${[error ?? (!isConfirmation && data?.note), ...unknown]} />
     ${isConfirmation && html`<p class="muted">${sentence(data.note)}.</p>`}
-    ${data ? html`<${Explanation} ...${data} />` : !error && html`<${Empty}>Loading…<//>`}
+    ${data ? html`<${Explanation} ...${data} copied=${copied} />` : !error && html`<${Empty}>Loading…<//>`}
   `;
 }
 
@@ -90,17 +98,20 @@ function Differences({ rows }) {
   `;
 }
 
-function Explanation({ copiedValues, differences, ...layered }) {
+function Explanation({ copiedValues, differences, published, copied = {}, ...layered }) {
+  const {
+    title = published ? "Values in copied files" : "Values in copied files, as written",
+    cell = (row) => html`<${Value} ...${row} />`,
+  } = copied;
   const columns = {
     Key: keyCell,
-    Value: (row) => html`<div class="message"><${Value} ...${row} /></div>`,
+    Value: (row) => html`<div class="message">${cell(row)}</div>`,
     Origin: ({ origin }) => origin,
   };
-  const copied = withHitAmong(50, copiedValues);
   return html`
     <${Differences} rows=${withHitAmong(50, differences)} />
     ${(layered.layers.length > 0 || !copiedValues) && html`<${Layers} ...${layered} />`}
-    <${TableCard} title="Values in copied files" columns=${columns} rows=${copied} />
+    <${TableCard} title=${title} columns=${columns} rows=${withHitAmong(50, copiedValues)} />
   `;
 }
 

@@ -1,22 +1,31 @@
 // The page of a protected workload.
 
-import { Ago, Badge, Card, Problems, TableCard, count, html, sentence } from "../ui.js";
+import { useFetched } from "../api.js";
+import { Ago, Badge, Card, Notice, Problems, TableCard, count, html, sentence } from "../ui.js";
 import {
   Account,
   ChangeEvidence,
   Changes,
   State,
   TONES,
+  evidencePath,
+  hasTwoVersions,
   isKnown,
+  newVersionOf,
   subjectOf,
   toneOf,
   untoldReason,
 } from "./account.js";
 import { Buttons, WORKLOAD_ACTIONS, useConfirmation } from "./actions.js";
+import { Field, fieldsOf } from "./evidence.js";
+import { File } from "./history.js";
+import { Value, textOf } from "./search.js";
 import { Values } from "./values.js";
 
 /** The most dots that stand for one group of pods. */
 const MAX_DOTS = 48;
+/** What the plugin gives as the value of a field that is not set. */
+const UNSET = "(none)";
 
 export function Workload({ path, namespace, tab, data, problems }) {
   const { status, changes } = data;
@@ -26,9 +35,12 @@ export function Workload({ path, namespace, tab, data, problems }) {
   if (tab === "values") {
     return html`
       <header class="title">
-        <h1><a href="#/${path}">${`${workload.kind} ${title}`}</a></h1>
+        <div class="row">
+          <h1><a href="#/${path}">${`${workload.kind} ${title}`}</a></h1>
+          <span role="status"><${State} status=${status} /></span>
+        </div>
       </header>
-      <${Values} ...${data} path=${path} />
+      <${hasTwoVersions(status) ? TwoVersions : Values} ...${data} path=${path} />
     `;
   }
   return html`
@@ -53,6 +65,62 @@ export function Workload({ path, namespace, tab, data, problems }) {
     ${dialog}
   `;
 }
+
+/** The values that a new pod gets, and what the old pods have instead. */
+function TwoVersions({ path, status, generation }) {
+  const { change, serving } = status.account;
+  const { data, error } = useFetched(evidencePath(path, status), JSON.stringify(change));
+  const { name, tone } = newVersionOf(status);
+  const fields = data || error ? fieldsOf(change, data) : [];
+  const difference = [
+    ...fields.map((field) => html`<${Field} ...${field} />`),
+    ...(data?.files ?? []).map((file) => html`<${File} ...${file} />`),
+  ];
+  const card = html`
+    <${Card} title="From the old pods (-) to the ${name} (+)">
+      <div class="body stack">${difference}</div>
+    <//>
+  `;
+  function cell(row) {
+    const before = oldVariable(row, fields);
+    const isChanged = before !== undefined || isChangedKey(row, change);
+    const old = html`
+      <div><${Value} value=${JSON.stringify(before)} /> <${Badge}>old pods<//></div>
+    `;
+    return html`
+      ${before !== undefined && before !== UNSET && old}
+      <div><${Value} ...${row} />${isChanged && html` <${Badge} tone=${tone}>${name}<//>`}</div>
+    `;
+  }
+  const notes = (data?.notes ?? []).filter((note) => note.startsWith("the difference"));
+  const copied = { title: `Values of the ${name}`, cell };
+  return html`
+    <${Notice} tone=${tone}>
+      <strong>${sentence(serving)}.</strong>
+      <p>The old pods lack this change: ${subjectOf(change)}.</p>
+    <//>
+    <${Problems} problems=${[error, ...notes]} />
+    ${difference.length > 0 && card}
+    <${Values} ...${{ path, status, generation, copied }} />
+  `;
+}
+
+/** The earlier value of a variable of the pod template, if the change has set this row's value. */
+function oldVariable({ key, value }, fields) {
+  const [, container, name] = key.match(/^\/(?:container\/([^/]+)\/)?([^/]+)$/) ?? [];
+  const isOfRow = ({ field, values }) => {
+    const [, variable, place] = field.match(/^variable (\S+)(?: in (\S+))?$/) ?? [];
+    const isNamed = name && variable === name && (!container || place === container);
+    return isNamed && values && values[1] === textOf(value);
+  };
+  return fields.find(isOfRow)?.values[0];
+}
+
+const isChangedKey = ({ key, origin }, { sources = [] }) =>
+  sources.some(
+    ({ name, keys = [] }) =>
+      origin.endsWith(name.replace(/^configmap/, "")) && keys.includes(key.slice(1)),
+  );
 
 function Pods({ status }) {
   const { state, change, pods = [] } = status.account;
