@@ -17,6 +17,9 @@ const PAGES = {
   queues: Queues,
 };
 
+/** The list has protected workloads too, whose owners need not know what a config is. */
+const labelOf = (kind) => (kind === "configs" ? "overview" : kind);
+
 function App() {
   const route = useListened("hashchange", () => location.hash);
   const [, asked, namespace, name, tab] = route.match(/^#[\w./-]*/)?.[0].split("/") ?? [];
@@ -26,14 +29,14 @@ function App() {
   const session = useFetched("session", outage).data;
   const main = useRef();
   useLayoutEffect(() => {
-    document.title = `${name ?? kind} · Quorate`;
+    document.title = `${name ?? labelOf(kind)} · Quorate`;
     main.current.focus({ preventScroll: true });
     scrollTo(0, 0);
   }, [path]);
   const link = (to) => html`
     <a href="#/${to}" class="kind" aria-current=${to === kind && "page"}>
       <${Icon} name=${to} />
-      ${to}
+      ${labelOf(to)}
     </a>
   `;
   const page = name

@@ -209,7 +209,8 @@ export const TableCard = ({ title, columns, rows }) =>
   html`<${Card} title=${title}><${Table} label=${title} columns=${columns} rows=${rows} /><//>`;
 
 /** The page of one kind: a live table with a filter. `below` shows more results for the filter. */
-export function ListPage({ kind, lead, columns, summary, order, keywords, below, prompt }) {
+export function ListPage({ kind, title = kind, things = kind, lead, prompt, ...list }) {
+  const { columns, summary, order, keywords, below } = list;
   const { data, problems } = useLive(kind);
   const [filter, setFilter] = useState(parameter("q"));
   // The address keeps the filter, so that Back returns to it.
@@ -220,16 +221,15 @@ export function ListPage({ kind, lead, columns, summary, order, keywords, below,
   const id = (item) => `${item.namespace}/${item.name}`;
   const rows = (data?.items ?? []).filter((item) => matches(filter, id(item), keywords?.(item)));
   if (order) rows.sort((a, b) => order(a) - order(b));
-  const none = data
-    ? `There are no ${filter && "such "}${kind}${filter && below ? " by name or state" : ""}.`
-    : "Loading…";
+  const noMatch = below ? "No name or state matches." : `There are no such ${things}.`;
+  const none = !data ? "Loading…" : filter ? noMatch : `There are no ${things}.`;
   const body = rows.length
-    ? html`<${Table} label=${kind} columns=${columns} rows=${rows} id=${id} />`
+    ? html`<${Table} label=${title} columns=${columns} rows=${rows} id=${id} />`
     : !problems.length && html`<${Empty}>${none}<//>`;
   return html`
     <header class="title">
       <div>
-        <h1 class="kind">${kind}</h1>
+        <h1 class="kind">${title}</h1>
         <p class="muted">${lead}</p>
       </div>
       <${Filter} label=${prompt ?? `Filter ${kind}`} initial=${filter} onText=${search} />

@@ -48,8 +48,9 @@ function unstage(config) {
 }
 
 /** Starts a dashboard that sees the staged accounts. */
-export async function stagedDashboard(shop) {
-  return shop.dashboard(`--kubeconfig=${await shop.editingLink(unstage)}`, "--cluster=link");
+export async function stagedDashboard(shop, ...options) {
+  const link = await shop.editingLink(unstage);
+  return shop.dashboard(`--kubeconfig=${link}`, "--cluster=link", ...options);
 }
 
 function workloadSpec(name, mode = "ok") {

@@ -36,7 +36,7 @@ chapter("the list is live, and has failures first", async () => {
   await page.getByRole("searchbox").fill("wro");
   await shows(page, /^wrong$/, "tbody a");
   await shop.call("DELETE", "DistributedConfig", "wrong");
-  await shows(page, /There are no such configs/);
+  await shows(page, /No name or state matches/);
 });
 
 chapter("axe-core finds a planted violation", async () => {

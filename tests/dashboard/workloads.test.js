@@ -169,6 +169,25 @@ test("the verdict from before a command is not shown as its answer", async () =>
   assert.equal(await amount(fact("Next")), 0);
 });
 
+test("a workload's page has no word of a config, even for a viewer or without an account", async () => {
+  const foreign = /\bconfigs?\b|ConfigReplica|stamp|its release|taken back|revision|\b403\b/i;
+  await shop.grant("viewer");
+  await stage(shop, "bare", SAMPLES.stable, { account: undefined });
+  const viewer = await open((await stagedDashboard(shop, "--as=viewer")).url);
+  await shows(viewer, /^Overview$/, "h1");
+  for (const [name, text] of Object.entries({
+    "taken-back": /^You may not read Deployments or read Secrets, so this page lacks the diff/,
+    bare: /^You may not read Deployments.$/,
+  })) {
+    await go(viewer, `configs/${shop.name}/${name}`);
+    await shows(viewer, text, ".notice");
+    assert.doesNotMatch(await viewer.locator("body").innerText(), foreign);
+  }
+  await shop.call("DELETE", "DistributedConfig", "bare");
+  await shows(viewer, /no longer protects it/);
+  await viewer.close();
+});
+
 test("a workload links to the configs that its sidecars read", async () => {
   await simple(shop, "flags", { size: 1 });
   const configs = [

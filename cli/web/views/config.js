@@ -12,12 +12,12 @@ import { Values } from "./values.js";
 import { Workload } from "./workload.js";
 
 const TABS = { rollout: Rollout, pods: Pods, values: Values, history: History };
+const MISSING = "This object does not exist, or Quorate no longer protects it.";
 
 export function Config(route) {
   const { data, problems } = useLive(route.path);
   const [refusals, setRefusals] = useState([]);
-  const { workload, account } = data?.status ?? {};
-  const Page = workload && account ? Workload : Tabs;
+  const Page = data?.status?.workload ? Workload : Tabs;
   return html`
     <${Refusals.Provider} value=${setRefusals}>
       <${Page} ...${route} data=${data} problems=${[...problems, ...refusals]} />
@@ -42,7 +42,7 @@ function Tabs({ path, namespace, name, tab, data, problems }) {
     `;
   const body = status
     ? html`<${TABS[current]} ...${data} path=${path} confirm=${confirm} />`
-    : !problems.length && html`<${Empty}>${data ? "This config does not exist." : "Loading…"}<//>`;
+    : !problems.length && html`<${Empty}>${data ? MISSING : "Loading…"}<//>`;
   return html`
     <header class="title">
       <div class="row">

@@ -113,7 +113,9 @@ const keywords = (item) => `${item.workload?.name ?? ""} ${stateOf(item)}`;
 export const Configs = () => html`
   <${ListPage}
     kind="configs"
-    lead="Workloads and configs that need a person come first."
+    title="overview"
+    things="protected workloads or configs"
+    lead="Whatever needs a person comes first."
     prompt="Search names, keys and values"
     below=${(text, items) => text && html`<${Matches} text=${text} items=${items} />`}
     ...${{ columns, summary, order, keywords }}

@@ -1,7 +1,7 @@
 // `explain --search`, for the text in the filter of the list of configs.
 
 import { useFollowed } from "../api.js";
-import { Badge, Card, Empty, Problems, Table, count, html, marked } from "../ui.js";
+import { Badge, Card, Empty, Problems, Table, count, html, marked, number } from "../ui.js";
 import { useEffect, useState } from "../vendor/hooks.js";
 import { hasTwoVersions, newVersionOf } from "./account.js";
 
@@ -81,8 +81,7 @@ function Results({ text, items }) {
   if (error) return html`<${Problems} problems=${[error]} />`;
   if (!data) return html`<${Searching} />`;
   const columns = columnsFor(text, items);
-  const configs = count(data.configs, "config");
-  const scope = html`<p class="muted">${configs} searched, without Secrets</p>`;
+  const scope = html`<p class="muted">${number(data.configs)} searched, without Secrets</p>`;
   return html`
     <${Notes} notes=${data.notes} />
     <${Card} title="Keys and values" aside=${scope}>

@@ -2,6 +2,7 @@
 
 import { useFetched } from "../api.js";
 import { Ago, Badge, Card, Notice, Problems, TableCard, count, html, sentence } from "../ui.js";
+import { useEffect } from "../vendor/hooks.js";
 import {
   Account,
   ChangeEvidence,
@@ -24,6 +25,8 @@ import { Values } from "./values.js";
 
 /** The most dots that stand for one group of pods. */
 const MAX_DOTS = 48;
+/** The account has all that this page shows of pods. */
+const UNNEEDED = /^you may not list (ConfigReplicas|Pods)$/;
 /** What the plugin gives as the value of a field that is not set. */
 const UNSET = "(none)";
 
@@ -32,6 +35,9 @@ export function Workload({ path, namespace, tab, data, problems }) {
   const { workload } = status;
   const title = `${namespace}/${workload.name}`;
   const { confirm, dialog } = useConfirmation(path, title, status, WORKLOAD_ACTIONS);
+  useEffect(() => {
+    document.title = `${workload.name} · Quorate`;
+  }, [workload.name]);
   if (tab === "values") {
     return html`
       <header class="title">
@@ -54,7 +60,7 @@ export function Workload({ path, namespace, tab, data, problems }) {
       </div>
       <${Buttons} ...${data} actions=${WORKLOAD_ACTIONS} confirm=${confirm} />
     </header>
-    <${Problems} problems=${problems} />
+    <${Problems} problems=${problems.filter((text) => !UNNEEDED.test(text))} />
     <${Account} status=${status} />
     ${isKnown(status) && html`<${Pods} status=${status} />`}
     <${ChangeEvidence} path=${path} status=${status} />
