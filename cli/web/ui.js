@@ -93,6 +93,8 @@ export const Notice = ({ tone = "warn", children }) => html`
   </div>
 `;
 
+const NO_LIST = /^you may not (list) (\w+)$/;
+const FORBIDDEN = /^(?:get|list) .* cannot (get|list) resource "([\w/]+)".* \(403\)/s;
 const KINDS = ["ConfigMaps", "ConfigReplicas", "DistributedConfigs", "DaemonSets", "StatefulSets"];
 
 function kindOf(resource) {
@@ -107,22 +109,23 @@ function kindOf(resource) {
  */
 export function refusalIn(problem) {
   const [, lack, reason] = (problem || "").match(/^(?:(the .+?) is not shown: )?(.*)/s);
-  const [, verb, resource] =
-    reason.match(/ cannot (get|list|watch) resource "([\w/]+)".* \(403\)/s) ?? [];
-  const own = lack ? /^you may not (read .+)$/ : /^you may not (list \w+)$/;
-  const right = verb
-    ? `${verb === "get" ? "read" : "list"} ${kindOf(resource)}`
-    : reason.match(own)?.[1];
-  return right && { right, lack: lack?.replace(/^the log of .*/, "the log of a failed pod") };
+  const [, verb, things] = reason.match(lack ? /^you may not (read) (.+)$/ : NO_LIST) ?? [];
+  if (verb) return { verb, things, lack };
+  const [, refused, resource] = reason.match(FORBIDDEN) ?? [];
+  return refused && { verb: refused === "get" ? "read" : "list", things: kindOf(resource), lack };
 }
 
 const list = (type, words) => new Intl.ListFormat("en", { type }).format(new Set(words));
 
-function noteOn(refusals) {
-  const rights = refusals.map(({ right }) => right);
-  const lacks = refusals.flatMap(({ lack }) => lack ?? []);
+/** One sentence for all refusals. */
+export function noteOn(refusals) {
+  const verb = refusals.every(({ verb }) => verb === "list") ? "list" : "read";
+  const things = refusals.map(({ things }) => things);
+  const lacks = refusals.flatMap(
+    ({ lack }) => lack?.replace(/^the log of .*/, "the log of a failed pod") ?? [],
+  );
   const effect = lacks.length ? `, so this page lacks ${list("conjunction", lacks)}` : "";
-  return `you may not ${list("disjunction", rights)}${effect}.`;
+  return `you may not ${verb} ${list("disjunction", things)}${effect}.`;
 }
 
 /** Shows each problem, and one note for all that the user may not read. */

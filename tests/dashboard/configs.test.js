@@ -148,7 +148,7 @@ chapter("a user who may not read the files can still act", async () => {
 });
 
 chapter("that user gets one note on all that they may not read", async () => {
-  const rights = "list ConfigReplicas, list Pods, or read Secrets";
+  const rights = "read ConfigReplicas, Pods, or Secrets";
   const lacks = "the difference and the log of a failed pod";
   await shows(page, new RegExp(`^You may not ${rights}, so this page lacks ${lacks}.$`), ".notice");
   await audit(page);

@@ -138,7 +138,7 @@ chapter("buttons follow the user's rights", async () => {
     await shop.grant(user, ...verbs);
     await page.goto(`${(await shop.dashboard(`--as=${user}`)).url}`);
     await go(page, route);
-    await shows(page, /Trying a change.*You may not list Pods/);
+    await shows(page, /Trying a change.*You may not read ConfigReplicas, Pods, or Secrets/);
     await shows(page, buttons, BUTTONS);
   }
   // The token is still stored.

@@ -176,7 +176,7 @@ test("a workload's page has no word of a config, even for a viewer or without an
   const viewer = await open((await stagedDashboard(shop, "--as=viewer")).url);
   await shows(viewer, /^Overview$/, "h1");
   for (const [name, text] of Object.entries({
-    "taken-back": /^You may not read Deployments or read Secrets, so this page lacks the diff/,
+    "taken-back": /^You may not read Deployments or Secrets, so this page lacks the diff/,
     bare: /^You may not read Deployments.$/,
   })) {
     await go(viewer, `configs/${shop.name}/${name}`);

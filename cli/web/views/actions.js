@@ -1,7 +1,7 @@
 // Buttons and their confirmation. The plugin decides which are offered, and words their effect.
 
 import { call, useFetched } from "../api.js";
-import { Badge, Icon, Notice, Problems, html, sentence } from "../ui.js";
+import { Badge, Icon, Notice, Problems, html, noteOn, refusalIn, sentence } from "../ui.js";
 import { useLayoutEffect, useRef, useState } from "../vendor/hooks.js";
 import { evidencePath } from "./account.js";
 import { Field, fieldsOf } from "./evidence.js";
@@ -150,7 +150,8 @@ function Preview({ data, error = data?.missing }) {
   if (data?.keys) return html`<${WrittenChange} ...${data} />`;
   if (!data?.files.length) {
     const text = data ? "no file changes." : "loading the difference…";
-    const missing = error && `the difference is not shown: ${error}`;
+    const refusal = refusalIn(error);
+    const missing = error && `the difference is not shown: ${refusal ? noteOn([refusal]) : error}`;
     return html`<p class="preview muted">${sentence(missing ?? text)}</p>`;
   }
   return html`
