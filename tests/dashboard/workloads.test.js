@@ -183,6 +183,8 @@ test("a workload's page has no word of a config, even for a viewer or without an
     await shows(viewer, text, ".notice");
     assert.doesNotMatch(await viewer.locator("body").innerText(), foreign);
   }
+  await viewer.getByRole("link", { name: "The values in its ConfigMaps" }).click();
+  await shows(viewer, /^(?!.*Layers).*No values to show/);
   await shop.call("DELETE", "DistributedConfig", "bare");
   await shows(viewer, /no longer protects it/);
   await viewer.close();

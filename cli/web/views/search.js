@@ -55,10 +55,10 @@ export function Matches({ text, items }) {
 
 const Searching = () => html`<${Card} title="Keys and values"><${Empty}>Searching…<//><//>`;
 
-/** Marks a value that the old pods of its workload may lack. */
-function versionOf({ namespace, name }, items) {
+/** Marks a value that the old pods of its workload may lack. A written one has its own mark. */
+function versionOf({ namespace, name, published }, items) {
   const status = items.find((item) => item.namespace === namespace && item.name === name);
-  const version = status && hasTwoVersions(status) && newVersionOf(status);
+  const version = published && status && hasTwoVersions(status) && newVersionOf(status);
   return version && html` <${Badge} tone=${version.tone}>in the ${version.name}<//>`;
 }
 

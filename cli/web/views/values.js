@@ -40,7 +40,8 @@ export function Values({ path, status, generation, copied }) {
   return html`
     <${Problems} problems=${[error ?? (!isConfirmation && data?.note), ...unknown]} />
     ${isConfirmation && html`<p class="muted">${sentence(data.note)}.</p>`}
-    ${data ? html`<${Explanation} ...${data} copied=${copied} />` : !error && html`<${Empty}>Loading…<//>`}
+    ${data && html`<${Explanation} ...${data} copied=${copied} workload=${status.workload} />`}
+    ${!data && !error && html`<${Empty}>Loading…<//>`}
   `;
 }
 
@@ -98,11 +99,12 @@ function Differences({ rows }) {
   `;
 }
 
-function Explanation({ copiedValues, differences, published, copied = {}, ...layered }) {
+function Explanation({ copiedValues, differences, published, copied = {}, workload, ...layered }) {
   const {
-    title = published ? "Values in copied files" : "Values in copied files, as written",
+    title = `${workload ? "Values" : "Values in copied files"}${published ? "" : ", as written"}`,
     cell = (row) => html`<${Value} ...${row} />`,
   } = copied;
+  const hasLayers = !workload && (layered.layers.length > 0 || !copiedValues);
   const columns = {
     Key: keyCell,
     Value: (row) => html`<div class="message">${cell(row)}</div>`,
@@ -110,7 +112,8 @@ function Explanation({ copiedValues, differences, published, copied = {}, ...lay
   };
   return html`
     <${Differences} rows=${withHitAmong(50, differences)} />
-    ${(layered.layers.length > 0 || !copiedValues) && html`<${Layers} ...${layered} />`}
+    ${hasLayers && html`<${Layers} ...${layered} />`}
+    ${workload && !copiedValues && html`<div class="card"><${Empty}>No values to show.<//></div>`}
     <${TableCard} title=${title} columns=${columns} rows=${withHitAmong(50, copiedValues)} />
   `;
 }
