@@ -12,7 +12,8 @@ case ${1:-} in
     ;;
   check) # FOLDER, for cache.sh
     [ -s "$2/no-netlink.so" ]
-    exec ls "$2"/node_modules/{axe-core,diff,htm,playwright-core,preact,prettier}/package.json >/dev/null
+    exec ls "$2"/node_modules/{axe-core,diff,htm,playwright-core,preact,prettier}/package.json \
+      >/dev/null
     ;;
 esac
 

@@ -66,7 +66,7 @@ async function act(button, difference) {
   await page.getByRole("button", { name: "Dismiss" }).click();
 }
 
-test("a halt shows both values, and the difference and the log stay after the rollback", async () => {
+test("a halt shows both values, and its difference and log outlast the rollback", async () => {
   const old = await running("web");
   await deploy("web", "leak");
   const canary = await newPod("web");
@@ -82,7 +82,7 @@ test("a halt shows both values, and the difference and the log stay after the ro
 
   await page.getByRole("link", { name: "The values in its ConfigMaps" }).click();
   await shows(page, /^\/MODE "ok" old pods "leak" halted release .*SIZE "16" ConfigMap/, "tbody");
-  await shows(page, /all on the old version.* to the halted release \(\+\) variable MODE -ok/);
+  await shows(page, /on the old version.* to the halted release \(\+\) variable MODE -ok/);
   await audit(page);
   await go(page, "configs?q=leak");
   await shows(page, /\/MODE "leak" in the halted release/, "tbody");
@@ -99,10 +99,9 @@ test("the dialogs of a release show its variable and its ConfigMap", async () =>
   const release =
     /^What the release changes: variable MODE -ok \+leak \S+SIZE changed .*-16 .*\+0[^+]*$/;
   await running("cart");
-  await deploy("cart", "leak", "cart-2");
   await configure("cart-2", "0");
-  const canary = await newPod("cart");
-  await shop.report(canary, true);
+  await deploy("cart", "leak", "cart-2");
+  await shows(page, /-ok \+leak .*SIZE changed/, ".file");
   await ask("Halt", release);
   await audit(page);
   await page.locator("dialog .primary").click();

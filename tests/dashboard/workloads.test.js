@@ -169,7 +169,7 @@ test("the verdict from before a command is not shown as its answer", async () =>
   assert.equal(await amount(fact("Next")), 0);
 });
 
-test("a workload's page has no word of a config, even for a viewer or without an account", async () => {
+test("a workload's page has no word of a config, for a viewer or without an account", async () => {
   const foreign = /\bconfigs?\b|ConfigReplica|stamp|its release|taken back|revision|\b403\b/i;
   await shop.grant("viewer");
   await stage(shop, "bare", SAMPLES.stable, { account: undefined });
