@@ -55,7 +55,11 @@ export async function stagedDashboard(shop, ...options) {
 
 function workloadSpec(name, mode = "ok") {
   const labels = { app: name };
-  const container = { name: "app", image: "none", env: [{ name: "MODE", value: mode }] };
+  const env = [
+    { name: "MODE", value: mode },
+    { name: "PORT", value: "8080" },
+  ];
+  const container = { name: "app", image: "none", env };
   const template = { metadata: { labels }, spec: { containers: [container] } };
   return { selector: { matchLabels: labels }, template };
 }
@@ -110,4 +114,5 @@ export async function stageHalt(shop, name) {
   const log = "listening on :8080\npanic: connection pool exhausted\n";
   await keepLog(shop, name, to, log, account.pods[0].names[0]);
   await stage(shop, name, account);
+  await shop.apply("Deployment", name, { spec: workloadSpec(name, "leak") });
 }

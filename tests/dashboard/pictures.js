@@ -28,7 +28,8 @@ const checkout = "configs/shop/checkout";
 await take("configs", "configs", /rolled back.*Trying/, { height: 680 });
 await take("trying", "configs/shop/api", /left.*Changes/, { height: 400 });
 await take("halted", "configs/shop/web", /exhausted.*leak/, { height: 746 });
-await take("taken-back", "configs/shop/search", /positive.*size: 0/, {
+await take("halted-values", "configs/shop/web/values", /"ok" old pods/, { height: 640 });
+await take("rolled-back", "configs/shop/search", /positive.*size: 0/, {
   height: 972,
   colorScheme: "dark",
 });

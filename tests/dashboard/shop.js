@@ -97,7 +97,7 @@ export async function showcase(shop) {
   await simple(shop, "gateway", { routes: 12 });
   await shop.pods("gateway", 3);
 
-  for (const pod of ["orders-0", "orders-2", "orders-1"]) await shop.claim("schema-migration", pod);
+  for (const pod of ["orders-0", "orders-2", "orders-1"]) await shop.claim("db_migration", pod);
   for (const pod of ["report-k8q2m", "report-x2x4z"])
     await shop.claim("exports", pod, "--permits=1/3");
   await shop.plugin("lock run nightly-backup -- true");
