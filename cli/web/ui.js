@@ -3,7 +3,7 @@
 import { useListened, useLive } from "./api.js";
 import { useState } from "./vendor/hooks.js";
 import htm from "./vendor/htm.js";
-import { h } from "./vendor/preact.js";
+import { createContext, h } from "./vendor/preact.js";
 
 export const html = htm.bind(h);
 
@@ -93,11 +93,55 @@ export const Notice = ({ tone = "warn", children }) => html`
   </div>
 `;
 
-export const Problems = ({ problems }) => html`
-  <div role="alert" class="stack problems">
-    ${problems.map((text) => text && html`<${Notice}>${sentence(text)}<//>`)}
-  </div>
-`;
+const NO_LIST = /^you may not (list) (\w+)$/;
+const FORBIDDEN = /^(?:get|list) .* cannot (get|list) resource "([\w/]+)".* \(403\)/s;
+const KINDS = ["ConfigMaps", "ConfigReplicas", "DistributedConfigs", "DaemonSets", "StatefulSets"];
+
+function kindOf(resource) {
+  if (resource === "pods/log") return "the logs of Pods";
+  const kind = KINDS.find((kind) => kind.toLowerCase() === resource);
+  return kind ?? resource.replace(/^./, (letter) => letter.toUpperCase());
+}
+
+/**
+ * Takes apart a problem that only says what the user may not read, in the words of the API server
+ * or of the plugin. A refused write is none: its reason must be shown in full.
+ */
+export function refusalIn(problem) {
+  const [, lack, reason] = (problem || "").match(/^(?:(the .+?) is not shown: )?(.*)/s);
+  const [, verb, things] = reason.match(lack ? /^you may not (read) (.+)$/ : NO_LIST) ?? [];
+  if (verb) return { verb, things, lack };
+  const [, refused, resource] = reason.match(FORBIDDEN) ?? [];
+  return refused && { verb: refused === "get" ? "read" : "list", things: kindOf(resource), lack };
+}
+
+const list = (type, words) => new Intl.ListFormat("en", { type }).format(new Set(words));
+
+/** One sentence for all refusals. */
+export function noteOn(refusals) {
+  const verb = refusals.every(({ verb }) => verb === "list") ? "list" : "read";
+  const things = refusals.map(({ things }) => things);
+  const lacks = refusals.flatMap(
+    ({ lack }) => lack?.replace(/^the log of .*/, "the log of a failed pod") ?? [],
+  );
+  const effect = lacks.length ? `, so this page lacks ${list("conjunction", lacks)}` : "";
+  return `you may not ${verb} ${list("disjunction", things)}${effect}.`;
+}
+
+/** Shows each problem, and one note for all that the user may not read. */
+export function Problems({ problems }) {
+  const refusals = problems.map(refusalIn).filter(Boolean);
+  const others = problems.filter((text) => text && !refusalIn(text));
+  return html`
+    <div role="alert" class="stack problems">
+      ${others.map((text) => html`<${Notice}>${sentence(text)}<//>`)}
+      ${refusals.length > 0 && html`<${Notice} tone="plain">${sentence(noteOn(refusals))}<//>`}
+    </div>
+  `;
+}
+
+/** Has the function by which a part of a page adds its refusals to the note of the page. */
+export const Refusals = createContext();
 
 export const Empty = ({ children }) => html`<p class="empty">${children}</p>`;
 
@@ -168,7 +212,8 @@ export const TableCard = ({ title, columns, rows }) =>
   html`<${Card} title=${title}><${Table} label=${title} columns=${columns} rows=${rows} /><//>`;
 
 /** The page of one kind: a live table with a filter. `below` shows more results for the filter. */
-export function ListPage({ kind, lead, columns, summary, order, keywords, below, prompt }) {
+export function ListPage({ kind, title = kind, things = kind, lead, prompt, ...list }) {
+  const { columns, summary, order, keywords, below } = list;
   const { data, problems } = useLive(kind);
   const [filter, setFilter] = useState(parameter("q"));
   // The address keeps the filter, so that Back returns to it.
@@ -179,16 +224,15 @@ export function ListPage({ kind, lead, columns, summary, order, keywords, below,
   const id = (item) => `${item.namespace}/${item.name}`;
   const rows = (data?.items ?? []).filter((item) => matches(filter, id(item), keywords?.(item)));
   if (order) rows.sort((a, b) => order(a) - order(b));
-  const none = data
-    ? `There are no ${filter && "such "}${kind}${filter && below ? " by name or state" : ""}.`
-    : "Loading…";
+  const noMatch = below ? "No name or state matches." : `There are no such ${things}.`;
+  const none = !data ? "Loading…" : filter ? noMatch : `There are no ${things}.`;
   const body = rows.length
-    ? html`<${Table} label=${kind} columns=${columns} rows=${rows} id=${id} />`
+    ? html`<${Table} label=${title} columns=${columns} rows=${rows} id=${id} />`
     : !problems.length && html`<${Empty}>${none}<//>`;
   return html`
     <header class="title">
       <div>
-        <h1 class="kind">${kind}</h1>
+        <h1 class="kind">${title}</h1>
         <p class="muted">${lead}</p>
       </div>
       <${Filter} label=${prompt ?? `Filter ${kind}`} initial=${filter} onText=${search} />
@@ -196,6 +240,6 @@ export function ListPage({ kind, lead, columns, summary, order, keywords, below,
     <${Problems} problems=${problems} />
     ${data?.items.length > 0 && summary?.(data.items)}
     ${body && html`<div class="card">${body}</div>`}
-    ${below?.(filter)}
+    ${below?.(filter, data?.items ?? [])}
   `;
 }

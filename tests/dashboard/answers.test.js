@@ -6,6 +6,7 @@ import { after } from "node:test";
 import { WIDE, audit, browser, chapter, go, open, shows } from "./browser.js";
 import { Namespace } from "./cluster.js";
 import { environments } from "./environments.js";
+import { simple } from "./shop.js";
 
 const [staging, production] = [await Namespace.create(), await Namespace.create()];
 const { write } = await environments(staging, production);
@@ -70,18 +71,25 @@ chapter("two environments stand side by side", async () => {
   assert.equal(response.status, 404);
 });
 
-chapter("an administrator chooses the namespaces", async () => {
+chapter("an administrator chooses the namespaces, and Back returns to them", async () => {
   const all = await open((await staging.dashboard("-A")).url);
   await go(all, "compare");
   await all.getByLabel("Namespace", { exact: true }).fill(production.name);
   await all.getByLabel("Other namespace").fill(staging.name);
   await all.getByRole("button", { name: "Compare" }).click();
-  await shows(
-    all,
-    /^\/pool 20 ConfigMap \S+ key values.yaml 2 ConfigMap \S+ key values.yaml$/,
-    "tbody",
-  );
+  const pools = /^\/pool 20 ConfigMap \S+ key values.yaml 2 ConfigMap \S+ key values.yaml$/;
+  await shows(all, pools, "tbody");
   await audit(all);
+  await all.getByRole("link", { name: "locks" }).click();
+  await shows(all, /^Locks$/, "h1");
+  await all.goBack();
+  await shows(all, pools, "tbody");
+  await all.getByLabel("Other namespace").fill(production.name);
+  await all.keyboard.press("Enter");
+  await shows(all, /^$/, "tbody");
+  await all.goBack();
+  await shows(all, pools, "tbody");
+  assert.equal(await all.getByLabel("Other namespace").inputValue(), staging.name);
   await all.close();
 });
 
@@ -140,6 +148,38 @@ chapter("a shared config is marked if a dependent config has rejected its change
   await write(staging, "defaults", "timeout: never");
   await shows(page, /defaults Config in \S+ Up to date Rejected by 2 dependent configs/, "tbody");
   await audit(page);
+});
+
+chapter("a text of many lines is shown and compared by lines", async () => {
+  const text = (workers) => `# <img src=x>\nworkers ${workers};\n${"include more;\n".repeat(30)}`;
+  const proxy = async (namespace, workers, more) => {
+    await namespace.apply("ConfigMap", "proxy", { data: { "proxy.conf": text(workers) } });
+    const copied = { path: "proxy.conf", configMapKeyRef: { name: "proxy", key: "proxy.conf" } };
+    const files = [{ path: "app.yaml" }, copied];
+    await simple(namespace, "proxy", { script: text(workers) }, { files, ...more });
+    await namespace.until("proxy", (status) => status.revision === 1);
+  };
+  const changed = (from, to) =>
+    `changed @@ .{9} @@ # <img src=x> -workers ${from}; \\+workers ${to};( include more;){3}`;
+  await Promise.all([proxy(staging, 2), proxy(production, 8)]);
+  await go(page, `configs/${staging.name}/proxy/values`);
+  await shows(page, /proxy.conf/, "tbody");
+  assert.deepEqual(await page.locator(".value").allTextContents(), [text(2), text(2)]);
+  await audit(page);
+
+  await go(page, "compare");
+  await shows(page, new RegExp(`^/script ${changed(2, 8)} proxy.conf ${changed(2, 8)}$`), ".file");
+  await shows(page, /\/proxy.conf 32 lines ConfigMap \S+ 32 lines/, "tbody");
+  assert.equal(await page.locator("main img").count(), 0);
+  await audit(page);
+
+  await proxy(staging, 2, { suspend: true });
+  await staging.until("proxy", (status) => status.phase === "Suspended");
+  await proxy(staging, 4, { suspend: true });
+  const admin = await open((await staging.dashboard()).url);
+  await go(admin, `configs/${staging.name}/proxy/values`);
+  await shows(admin, new RegExp(`^(/\\S+, written ${changed(2, 4)} ?){2}$`), ".file");
+  await admin.close();
 });
 
 chapter("no response has had anything of a Secret", async () => {

@@ -107,7 +107,7 @@ chapter("a rule holds a change until it is allowed, and its markup stays text", 
   await shows(page, /Rolled back .*pre-publish check/, CHANGES);
 });
 
-chapter("Undo takes back the last change, and sets no pin", async () => {
+chapter("Undo rolls back the last change, and sets no pin", async () => {
   await ask("Undo");
   await confirm(difference(50, 20));
   await reaches("Change rolled back", "bad", ["Retry"]);
@@ -145,6 +145,13 @@ chapter("a user who may not read the files can still act", async () => {
   await ask("Abort");
   await confirm(/^The difference is not shown: you may not read the Secrets/);
   await shows(page, /^Change rolled back$/, ".title .phase");
+});
+
+chapter("that user gets one note on all that they may not read", async () => {
+  const rights = "read ConfigReplicas, Pods, or Secrets";
+  const lacks = "the difference and the log of a failed pod";
+  await shows(page, new RegExp(`^You may not ${rights}, so this page lacks ${lacks}.$`), ".notice");
+  await audit(page);
 });
 
 chapter("a change that is kept although it crashes the pods is failing", async () => {

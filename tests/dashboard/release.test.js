@@ -13,7 +13,7 @@ after(() => browser.close());
 const state = (pattern) => shows(page, pattern, ".title .phase");
 const configure = (name, size) => shop.apply("ConfigMap", name, { data: { POOL_SIZE: size } });
 
-function deploy(name, mode) {
+function deploy(name, mode, map = name) {
   const annotations = {
     "quorate.io/protect": "releases",
     "quorate.io/settle-time": "1s",
@@ -23,7 +23,7 @@ function deploy(name, mode) {
     name: "app",
     image: "none",
     env: [{ name: "MODE", value: mode }],
-    envFrom: [{ configMapRef: { name } }],
+    envFrom: [{ configMapRef: { name: map } }],
   };
   const labels = { app: name };
   const template = { metadata: { labels }, spec: { containers: [container] } };
@@ -53,16 +53,20 @@ async function running(name) {
   return pod;
 }
 
-async function act(button, difference) {
+async function ask(button, difference) {
   await page.getByRole("button", { name: button, exact: true }).click();
   await shows(page, new RegExp(`^${button} `), "dialog");
   await shows(page, difference, ".preview");
   assert.doesNotMatch(await page.locator("dialog").innerText(), SIDECAR_WORDS);
+}
+
+async function act(button, difference) {
+  await ask(button, difference);
   await page.locator("dialog .primary").click();
   await page.getByRole("button", { name: "Dismiss" }).click();
 }
 
-test("a halted release shows its difference and its log, also after the rollback", async () => {
+test("a halt shows both values, and its difference and log outlast the rollback", async () => {
   const old = await running("web");
   await deploy("web", "leak");
   const canary = await newPod("web");
@@ -76,6 +80,14 @@ test("a halted release shows its difference and its log, also after the rollback
   assert.doesNotMatch(await page.locator("main").innerText(), SIDECAR_WORDS);
   await audit(page);
 
+  await page.getByRole("link", { name: "The values in its ConfigMaps" }).click();
+  await shows(page, /^\/MODE "ok" old pods "leak" halted release .*SIZE "16" ConfigMap/, "tbody");
+  await shows(page, /on the old version.* to the halted release \(\+\) variable MODE -ok/);
+  await audit(page);
+  await go(page, "configs?q=leak");
+  await shows(page, /\/MODE "leak" in the halted release/, "tbody");
+  await go(page, `configs/${shop.name}/deployment-web`);
+
   await deploy("web", "ok");
   await shows(page, new RegExp(`${canary} crashed`), fact("Why it failed"));
   await page.reload();
@@ -83,7 +95,27 @@ test("a halted release shows its difference and its log, also after the rollback
   await shows(page, /Rolled back the failed change .* Halted/, "[aria-label=Changes]");
 });
 
-test("a change of a ConfigMap bakes, and buttons take it back and try it again", async () => {
+test("the dialogs of a release show its variable and its ConfigMap", async () => {
+  const release =
+    /^What the release changes: variable MODE -ok \+leak \S+SIZE changed .*-16 .*\+0[^+]*$/;
+  await running("cart");
+  await configure("cart-2", "0");
+  await deploy("cart", "leak", "cart-2");
+  await shows(page, /-ok \+leak .*SIZE changed/, ".file");
+  await ask("Halt", release);
+  await audit(page);
+  await page.locator("dialog .primary").click();
+  await state(/halted/);
+  for (const button of ["Retry", "Let through"]) {
+    await ask(button, release);
+    await page.getByRole("button", { name: "Cancel" }).click();
+  }
+  await page.getByRole("link", { name: "The values in its ConfigMaps" }).click();
+  await shows(page, /\/POOL_SIZE "0" halted release/, "tbody");
+  await shows(page, /POOL_SIZE changed .*-16 .*\+0/, ".file");
+});
+
+test("a change of a ConfigMap bakes, and buttons roll it back and try it again", async () => {
   await running("api");
   await configure("api", "0");
   await shop.report(await newPod("api"), true);

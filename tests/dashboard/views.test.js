@@ -36,7 +36,7 @@ chapter("the list is live, and has failures first", async () => {
   await page.getByRole("searchbox").fill("wro");
   await shows(page, /^wrong$/, "tbody a");
   await shop.call("DELETE", "DistributedConfig", "wrong");
-  await shows(page, /There are no such configs/);
+  await shows(page, /No name or state matches/);
 });
 
 chapter("axe-core finds a planted violation", async () => {
@@ -138,7 +138,7 @@ chapter("buttons follow the user's rights", async () => {
     await shop.grant(user, ...verbs);
     await page.goto(`${(await shop.dashboard(`--as=${user}`)).url}`);
     await go(page, route);
-    await shows(page, /Trying a change.*You may not list Pods/);
+    await shows(page, /Trying a change.*You may not read ConfigReplicas, Pods, or Secrets/);
     await shows(page, buttons, BUTTONS);
   }
   // The token is still stored.
@@ -158,7 +158,7 @@ chapter("a confirmation does not pass to another candidate", async () => {
   await state(/Change rolled back/);
 });
 
-chapter("history has diffs and authors, and rolls back", async () => {
+chapter("history has diffs and authors, keeps them for Back, and rolls back", async () => {
   await shop.plugin("retry checkout");
   await shows(page, /6 is the candidate/);
   await shop.apply("Secret", "checkout-db", { stringData: { password: `${PASSWORD}-2` } });
@@ -177,6 +177,13 @@ chapter("history has diffs and authors, and rolls back", async () => {
   await shows(page, /Revision 7 current .*Revision 1 .*helm \(.*size: 48/);
   await audit(page);
   await page.getByRole("button", { name: /^Revision 1 / }).click();
+  await shows(page, /^Revision 1 /, "[aria-pressed=true]");
+  await page.getByLabel("Compared with").selectOption("7");
+  await shows(page, /- size: 48 \+ size: 16/, ".file");
+  await page.getByRole("link", { name: "pods" }).click();
+  await shows(page, /Who runs what/);
+  await page.goBack();
+  await shows(page, /- size: 48 \+ size: 16/, ".file");
   await act("Roll back to 1", /Pinned to revision 1/, /- size: 48 \+ size: 16/);
   await shows(page, /Change rolled back.*restores revision 1/);
   await act("Unpin", /No longer pinned/, /- size: 16 \+ size: 48/);
@@ -205,6 +212,14 @@ chapter("a lock passes to its waiter", async () => {
   await audit(page);
   holder.kill();
   await shows(page, /Held second exclusive · TTL 2m nobody/);
+});
+
+chapter("a lock is listed and found by the name that its clients use", async () => {
+  await shop.plugin("lock run db_migration -- true");
+  await shows(page, /^db_migration \S+ · Lease db-migration-\w+ migration \S+$/, "tbody th");
+  await audit(page);
+  await page.getByRole("searchbox").fill("db_mig");
+  await shows(page, /^db_migration$/, "tbody th p");
 });
 
 chapter("a counter keeps all its digits", async () => {

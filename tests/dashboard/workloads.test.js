@@ -160,11 +160,34 @@ test("the verdict from before a command is not shown as its answer", async () =>
   await visit("retried");
   await page.getByRole("button", { name: "Retry" }).click();
   await shows(page, /^Retry the change of \S+\/retried\? .* is tried again/, "dialog");
+  // Without its ReplicaSets, only the name of the field is known.
+  await shows(page, /variable MODE changed values are not shown$/, ".preview");
   await page.locator("dialog .primary").click();
   await shows(page, /has not answered the last command/, ".account h2");
   await says(".title .phase", "command sent");
   await says(fact("Before it"), SAMPLES.halted.summary);
   assert.equal(await amount(fact("Next")), 0);
+});
+
+test("a workload's page has no word of a config, for a viewer or without an account", async () => {
+  const foreign = /\bconfigs?\b|ConfigReplica|stamp|its release|taken back|revision|\b403\b/i;
+  await shop.grant("viewer");
+  await stage(shop, "bare", SAMPLES.stable, { account: undefined });
+  const viewer = await open((await stagedDashboard(shop, "--as=viewer")).url);
+  await shows(viewer, /^Overview$/, "h1");
+  for (const [name, text] of Object.entries({
+    "taken-back": /^You may not read Deployments or Secrets, so this page lacks the diff/,
+    bare: /^You may not read Deployments.$/,
+  })) {
+    await go(viewer, `configs/${shop.name}/${name}`);
+    await shows(viewer, text, ".notice");
+    assert.doesNotMatch(await viewer.locator("body").innerText(), foreign);
+  }
+  await viewer.getByRole("link", { name: "The values in its ConfigMaps" }).click();
+  await shows(viewer, /^(?!.*Layers).*No values to show/);
+  await shop.call("DELETE", "DistributedConfig", "bare");
+  await shows(viewer, /no longer protects it/);
+  await viewer.close();
 });
 
 test("a workload links to the configs that its sidecars read", async () => {

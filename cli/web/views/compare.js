@@ -1,10 +1,10 @@
 // `diff --to-namespace`: the keys that differ between two environments, side by side.
 
 import { useFollowed } from "../api.js";
-import { Card, Empty, Problems, TableCard, html, sentence } from "../ui.js";
-import { useState } from "../vendor/hooks.js";
-import { File } from "./history.js";
-import { Notes, Value } from "./search.js";
+import { Card, Empty, Problems, TableCard, html, parameter, sentence } from "../ui.js";
+import { useLayoutEffect, useRef, useState } from "../vendor/hooks.js";
+import { File, TextDiff, differByLines } from "./history.js";
+import { Notes, Value, textOf } from "./search.js";
 
 const HOW_TO_START = "start the dashboard with `--to-namespace`, `--to-context` or `-A`.";
 
@@ -18,12 +18,16 @@ export const Compare = ({ session }) => html`
   ${session && html`<${Choice} ...${session} />`}
 `;
 
-/** With -A, the user types the namespaces. The command line can fix each of the two sides. */
+/**
+ * With -A, the user types the namespaces, and the address keeps them for Back. The command line can
+ * fix each of the two sides.
+ */
 function Choice({ namespace, other }) {
-  const [{ query, round }, setChoice] = useState({
-    query: namespace && other && new URLSearchParams({ from: namespace }),
-    round: 0,
-  });
+  const sides = { from: namespace ?? parameter("from"), ...(!other && { to: parameter("to") }) };
+  const query = Object.values(sides).every(Boolean) && `${new URLSearchParams(sides)}`;
+  const [round, setRound] = useState(0);
+  const form = useRef();
+  useLayoutEffect(() => form.current?.reset(), [query]);
   if (namespace && !other) {
     return html`
       <div class="card">
@@ -33,13 +37,18 @@ function Choice({ namespace, other }) {
   }
   function submit(event) {
     event.preventDefault();
-    setChoice({ query: new URLSearchParams(new FormData(event.target)), round: round + 1 });
+    const typed = `${new URLSearchParams(new FormData(event.target))}`;
+    if (typed === query) setRound(round + 1);
+    else location.hash = `/compare?${typed}`;
   }
   const field = (label, name) => html`
-    <label class="row muted">${label} <input type="search" name=${name} required /></label>
+    <label class="row muted">
+      ${label}
+      <input type="search" name=${name} defaultValue=${sides[name]} required />
+    </label>
   `;
   return html`
-    <form class="row" onSubmit=${submit}>
+    <form class="row" ref=${form} onSubmit=${submit}>
       ${namespace && html`<input type="hidden" name="from" value=${namespace} />`}
       ${!namespace && field("Namespace", "from")}
       ${!other && field("Other namespace", "to")}
@@ -74,20 +83,29 @@ function Pair({ from, to, keys, files = [], labels }) {
   }
   const cell = (row, isUnknown) =>
     row
-      ? html`<p class="message"><${Value} ...${row} /></p><small>${row.origin}</small>`
+      ? html`<div class="message"><${Value} ...${row} isFolded /></div><small>${row.origin}</small>`
       : html`<em class="muted">${isUnknown ? "unknown or secret" : "not set"}</em>`;
   const columns = {
     Key: ({ key }) => html`<code class="message">${key}</code>`,
     [`In ${labels.from}`]: (key) => cell(key.from, key.unknown),
     [`In ${labels.to}`]: (key) => cell(key.to, key.unknown),
   };
+  // The plugin has compared the keys that are whole files.
+  const values = keys
+    .filter(({ key }) => !files.some(({ path }) => key === `/${path}`))
+    .map(({ key, from, to }) => ({ title: key, texts: [from?.value, to?.value].map(textOf) }))
+    .filter(({ texts }) => differByLines(texts));
+  const diffs = [
+    ...values.map((value) => html`<${TextDiff} ...${value} />`),
+    ...files.map((file) => html`<${File} ...${file} />`),
+  ];
   const texts = html`
-    <${Card} title="Files of ${name}, from ${labels.from} to ${labels.to}">
-      <div class="body stack">${files.map((file) => html`<${File} ...${file} />`)}</div>
+    <${Card} title="Lines of ${name}, from ${labels.from} to ${labels.to}">
+      <div class="body stack">${diffs}</div>
     <//>
   `;
   return html`
     <${TableCard} title=${name} columns=${columns} rows=${keys} />
-    ${files.length > 0 && texts}
+    ${diffs.length > 0 && texts}
   `;
 }

@@ -1,7 +1,8 @@
 // The page of one config: that of its workload, or else its tabs.
 
 import { useLive } from "../api.js";
-import { Empty, Problems, html } from "../ui.js";
+import { Empty, Problems, Refusals, html } from "../ui.js";
+import { useState } from "../vendor/hooks.js";
 import { Rejections, State } from "./account.js";
 import { Buttons, useConfirmation } from "./actions.js";
 import { History } from "./history.js";
@@ -11,17 +12,23 @@ import { Values } from "./values.js";
 import { Workload } from "./workload.js";
 
 const TABS = { rollout: Rollout, pods: Pods, values: Values, history: History };
+const MISSING = "This object does not exist, or Quorate no longer protects it.";
 
 export function Config(route) {
-  const live = useLive(route.path);
-  const { workload, account } = live.data?.status ?? {};
-  return html`<${workload && account ? Workload : Tabs} ...${route} ...${live} />`;
+  const { data, problems } = useLive(route.path);
+  const [refusals, setRefusals] = useState([]);
+  const Page = data?.status?.workload ? Workload : Tabs;
+  return html`
+    <${Refusals.Provider} value=${setRefusals}>
+      <${Page} ...${route} data=${data} problems=${[...problems, ...refusals]} />
+    <//>
+  `;
 }
 
 function Tabs({ path, namespace, name, tab, data, problems }) {
-  const { confirm, dialog } = useConfirmation(path, `${namespace}/${name}`);
-  const current = Object.hasOwn(TABS, tab) ? tab : "rollout";
   const status = data?.status;
+  const { confirm, dialog } = useConfirmation(path, `${namespace}/${name}`, status);
+  const current = Object.hasOwn(TABS, tab) ? tab : "rollout";
   const link = (to) => html`
     <a href="#/${path}/${to}" class="kind" aria-current=${to === current && "page"}>${to}</a>
   `;
@@ -35,7 +42,7 @@ function Tabs({ path, namespace, name, tab, data, problems }) {
     `;
   const body = status
     ? html`<${TABS[current]} ...${data} path=${path} confirm=${confirm} />`
-    : !problems.length && html`<${Empty}>${data ? "This config does not exist." : "Loading…"}<//>`;
+    : !problems.length && html`<${Empty}>${data ? MISSING : "Loading…"}<//>`;
   return html`
     <header class="title">
       <div class="row">
