@@ -58,12 +58,21 @@ impl SetWait<'_> {
         match self.sides.row {
             Row::Passed | Row::Cure => 0,
             Row::Failing | Row::Outage if proofs::of_code(head, code).is_none() => wait.seconds,
+            Row::Open if self.is_second_witness_due() => self.sides.needed,
             Row::Open if pods::needs_second_witness(head, self.inputs) => first,
             _ if self.is_running_out() => {
                 first.max(wait.limit.min(self.canary_age() + Times::WAIT_MARGIN))
             }
             _ => first.max(wait.seconds),
         }
+    }
+
+    /// Whether the controller is to replace one more pod now. A shorter wait makes it do so at once,
+    /// whereas its own timer can take twice the wait.
+    fn is_second_witness_due(&self) -> bool {
+        pods::needs_second_witness(self.head, self.inputs)
+            && self.canary_age() >= self.sides.needed
+            && !pods::has_second_witness(&pods::started(self.head, self.inputs))
     }
 
     /// What is safe of a wanted wait. `stamp` is written together with it.

@@ -57,7 +57,7 @@ impl Times {
     /// How long a change waits for the pods of a StatefulSet or DaemonSet to become old enough.
     pub const AGEING: u64 = 120;
     /// How much longer the first new pod of such a workload is tried, if a second one must confirm
-    /// what its log shows.
+    /// what its log shows, and none comes.
     pub const SECOND_WITNESS: u64 = 120;
     /// How long a renewal of a Secret that has passed speaks for the next ones.
     pub const RENEWALS: i64 = 600;

@@ -34,7 +34,7 @@ pub use exposure::{Baseline, Exposure};
 pub use groups::{Groups, old_pods};
 pub use old_side::OldSide;
 pub use outdated::History;
-pub use sides::{Row, Sides, needs_second_witness, working_times};
+pub use sides::{Row, Sides, has_second_witness, needs_second_witness, working_times};
 pub use stage::Stage;
 pub use starts::{Starts, has_only_crashed_early, start_up};
 pub use trial::{Finding, Trial};

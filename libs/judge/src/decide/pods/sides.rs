@@ -187,6 +187,7 @@ fn times_at_work<'a>(
     let earliest = outages
         .fold(head.rollout_state.baking_since, Ord::max)
         .unwrap_or_default();
+    let has_second = has_second_witness(&new);
     let working = new
         .into_iter()
         .filter(|exposure| matches!(Stage::of(exposure.pod), Stage::Ready | Stage::Resting));
@@ -207,9 +208,21 @@ fn times_at_work<'a>(
     if needs_second_witness(head, inputs)
         && let Some(first) = times.iter_mut().max()
     {
-        *first = first.saturating_sub(Times::SECOND_WITNESS);
+        // Once the second pod is there, it gets a whole trial, however late it has come.
+        *first = if has_second {
+            0
+        } else {
+            first.saturating_sub(Times::SECOND_WITNESS)
+        };
     }
     times.into_iter()
+}
+
+/// Whether a second one of these new pods has a node to run on.
+#[must_use]
+pub fn has_second_witness(new: &[Exposure<'_>]) -> bool {
+    let placed = new.iter().filter(|new| !Stage::of(new.pod).lacks_node());
+    placed.count() > 1
 }
 
 /// Whether the errors in the log of a set's first new pod may be the work of the change, or belong

@@ -95,7 +95,12 @@ fn errors_without_a_known_past_get_a_second_pod() {
         shop.logs.trial = Some(TrialLogs::after(None, topic, outcome, shop.inputs().now));
         shop
     };
-    assert_eq!(wait(&noisy(&[OLD, OLD, new(85)])), 90);
+    assert_eq!(wait(&noisy(&[OLD, OLD, new(45)])), 90);
+    assert_eq!(wait(&noisy(&[OLD, OLD, new(65)])), 60);
+    assert_eq!(
+        noisy(&[OLD, new(30), new(185)]).sides().row,
+        pods::Row::Open
+    );
     assert_eq!(wait(&noisy(&[OLD, new(50), new(145)])), 90);
     assert_eq!(wait(&noisy(&[OLD, new(61), new(156)])), 0);
     assert_eq!(wait(&noisy(&[OLD, OLD, new(181)])), 0);
