@@ -116,7 +116,7 @@ mod tests {
     #[tokio::test]
     async fn only_a_config_that_is_missing_or_forbidden_is_left_out() {
         let reader = config_with(&|config| {
-            let layers = json!([{"configRef": {"name": "staging", "waitForRollout": true}}]);
+            let layers = json!([{"name": "base", "configRef": {"name": "staging"}}]);
             config.spec.layers = serde_json::from_value(layers).unwrap();
         });
         for (code, is_left_out) in [(403, true), (404, true), (500, false)] {

@@ -14,10 +14,14 @@ use tower::{
 
 /// Returns a client that repeats throttled calls.
 ///
-/// `pauses` is called at the start of each call. Its result gets the `Retry-After` of each refusal,
-/// and returns the pause before the next attempt, or `None` to give up.
+/// `pauses` is called at the start of each call, in the caller's task. Its result gets the
+/// `Retry-After` of each refusal, and returns the pause before the next attempt, or `None` to give
+/// up.
 #[must_use]
-pub fn repeating_throttled<P>(client: Client, pauses: impl Fn() -> P + Send + 'static) -> Client
+pub fn repeating_throttled<P>(
+    client: Client,
+    pauses: impl Fn() -> P + Clone + Send + 'static,
+) -> Client
 where
     P: FnMut(Option<Duration>) -> Option<Duration> + Clone + Send + 'static,
 {
@@ -27,7 +31,9 @@ where
         async move { client.send(request).await }
     });
     let service = service_fn(move |request: Request<Body>| {
-        Retry::new(Throttled(pauses()), once.clone()).oneshot(request)
+        let (pauses, once) = (pauses.clone(), once.clone());
+        // kube calls a service in a task of its own, but the caller polls the future.
+        async move { Retry::new(Throttled(pauses()), once).oneshot(request).await }
     });
     Client::new(service, namespace)
 }
