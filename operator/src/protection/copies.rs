@@ -40,6 +40,9 @@ pub enum CopyError {
     /// Another object has the name.
     #[error("{0} is not what Quorate has made under that name: delete it")]
     Taken(String),
+    /// A source or one of its keys does not exist.
+    #[error("{0}")]
+    Missing(String),
     /// The sources cannot be copied as they are.
     #[error("{0}")]
     Unfit(String),

@@ -149,7 +149,9 @@ impl Reviewer {
                 .unwrap_or_else(|error| {
                     operator.metrics.error(match &error {
                         CopyError::Api(error) => error.into(),
-                        CopyError::Taken(_) | CopyError::Unfit(_) => Category::Config,
+                        CopyError::Taken(_) | CopyError::Missing(_) | CopyError::Unfit(_) => {
+                            Category::Config
+                        }
                     });
                     tracing::warn!(namespace, %error, "a pod uses its sources directly");
                     Vec::new()

@@ -146,6 +146,31 @@ async fn a_bad_image_is_halted_and_its_verdict_ends_with_its_template() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_release_waits_at_its_canary_if_its_source_is_created_after_it() {
+    let fixture = fixture().await;
+    let env = with_sources(&fixture.cluster);
+    let first = running_as(&env, &with_image("good")).await;
+    let mut next = with_image("next");
+    next["metadata"]["annotations"]["quorate.io/bake-time"] = json!("5m");
+    next["spec"]["template"]["spec"]["containers"][0]["envFrom"] =
+        json!([{"configMapRef": {"name": "later"}}]);
+    env.apply(&next.to_string());
+    assert!(env.get("deployment", "web")["spec"]["minReadySeconds"].is_i64());
+
+    let canary = new_pod(&env, "web", &[&first]).await;
+    env.apply("{apiVersion: v1, kind: ConfigMap, metadata: {name: later}, data: {mode: new}}");
+    report(&env, &canary, true);
+    env.until("deployment-web", "the trial", |config| {
+        config["status"]["account"]["state"] == "Trying"
+    })
+    .await;
+    assert!(env.get("deployment", "web")["spec"]["minReadySeconds"].is_i64());
+    let old = env.get("pod", name_of(&first));
+    assert_eq!(old["metadata"]["uid"], first["metadata"]["uid"]);
+    assert!(old["metadata"]["deletionTimestamp"].is_null());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_release_that_cannot_be_halted_is_reported_and_its_correction_is_not_stuck() {
     let fixture = fixture().await;
     let story = async |kind: &str, reason: &str| {

@@ -22,6 +22,7 @@ use quorate_judge::{
     observed::{ObservedWorkload, SourceSnapshot, TemplateId},
 };
 use quorate_resolve::{
+    ProblemKind,
     accidents::{self, Survey},
     change,
     workload::{Content, MAX_SOURCES, Source, Use, uses_within},
@@ -132,6 +133,9 @@ impl Admission<'_> {
         }
         // On its sources, the pod starts as soon as the missing part arrives.
         match content.problems.first() {
+            Some(problem) if problem.kind == ProblemKind::SourceMissing => {
+                Err(CopyError::Missing(problem.to_string()))
+            }
             Some(problem) => Err(CopyError::Unfit(problem.to_string())),
             None => Ok(Choice {
                 bundle: content.bundle,

@@ -36,6 +36,9 @@ use crate::{
 /// The stamp of a workload that has had no restart.
 const FIRST_STAMP: &str = "0";
 
+/// Stands for the hash of content that has yet to be written, and so has passed no trial.
+const UNKNOWN_CONTENT: &str = "unknown";
+
 /// What a new template gets.
 struct Release {
     stamp: String,
@@ -89,7 +92,7 @@ impl Admission<'_> {
                     Box::pin(self.adoption(observed)).await.map_err(Into::into)
                 }
                 Some(config) if !old.is_null() => {
-                    Box::pin(self.release((observed, config), &write)).await
+                    Box::pin(self.release((observed, config), &write, &release.stamp)).await
                 }
                 _ => Ok(None),
             };
@@ -122,10 +125,12 @@ impl Admission<'_> {
         Ok(stamp.map(|stamp| Release { stamp, wait: None }))
     }
 
+    /// `kept` is the stamp that the template has if nothing else is decided.
     async fn release(
         &self,
         (workload, config): (&ObservedWorkload, &DistributedConfig),
         write: &Write<'_>,
+        kept: &str,
     ) -> Result<Option<Release>, CopyError> {
         let is_own = |owner: &Value| owner["uid"] == write.old["metadata"]["uid"];
         let mut versions = self
@@ -152,11 +157,21 @@ impl Admission<'_> {
             } else {
                 let mut template = NewTemplate::of(workload, pod_template(write.new));
                 (template.id.stamp, template.edit) = (None, write.edit());
-                let choice = self.choose(&template, Some(config)).await?;
-                let (hash, stamp) = self
-                    .version_for((&template, &choice), &versions, &write.earlier)
-                    .await?;
-                (choice.head, Some(hash), stamp)
+                match self.choose(&template, Some(config)).await {
+                    // The source may be the next object of this deploy, and the first pod starts as
+                    // soon as it exists.
+                    Err(CopyError::Missing(_)) => {
+                        let head = self.head(config).await?;
+                        (head, Some(UNKNOWN_CONTENT.to_owned()), kept.to_owned())
+                    }
+                    choice => {
+                        let choice = choice?;
+                        let (hash, stamp) = self
+                            .version_for((&template, &choice), &versions, &write.earlier)
+                            .await?;
+                        (choice.head, Some(hash), stamp)
+                    }
+                }
             };
         let Some(mut head) = head else {
             return Ok(None);
