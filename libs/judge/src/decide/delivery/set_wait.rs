@@ -67,8 +67,8 @@ impl SetWait<'_> {
         }
     }
 
-    /// Whether the controller is to replace one more pod now. A shorter wait makes it do so at once,
-    /// whereas its own timer can take twice the wait.
+    /// Whether the controller is to replace one more pod now. A shorter wait makes it do so at
+    /// once, whereas its own timer can take twice the wait.
     fn is_second_witness_due(&self) -> bool {
         pods::needs_second_witness(self.head, self.inputs)
             && self.canary_age() >= self.sides.needed
