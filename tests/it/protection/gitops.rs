@@ -180,6 +180,23 @@ async fn hashed_names_hide_no_accident_and_their_prunes_leave_no_trace() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_name_that_does_not_exist_gets_no_content_of_the_name_before() {
+    let fixture = fixture().await;
+    let env = TestEnv::new(&fixture.cluster);
+    let [map, web] = generated(0, "[1]");
+    env.apply(&map.to_string());
+    let first = running_as(&env, &web).await;
+
+    let [missing, web] = generated(1, "[2]");
+    env.apply(&web.to_string());
+    let waiting = new_pod(&env, "web", &[&first]).await;
+    assert_eq!(reads(&env, &waiting).0, name_of(&missing));
+    env.reason("deployment-web", "SourceMissing").await;
+    let status = plugin(&env, "status deployment/web", 0, "does not exist");
+    assert!(!status.contains("revokes nothing"), "{status}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_rule_without_its_file_holds_changes_and_leaves_protection_on() {
     let fixture = fixture().await;
     let env = TestEnv::new(&fixture.cluster);

@@ -75,6 +75,13 @@ pub fn keep_copies<'p>(
     (kept != *choices).then_some(kept)
 }
 
+/// Whether the published content has a source under this very name.
+#[must_use]
+pub fn is_published(head: &Head, source: &Source) -> bool {
+    let mut origins = head.bundle.files.keys().filter_map(|path| origin(path));
+    origins.any(|(published, _)| published == *source)
+}
+
 /// A new version of a protected workload's pod template.
 pub struct NewVersion<'a> {
     /// The digest of its pod spec.
@@ -103,6 +110,14 @@ impl NewVersion<'_> {
             || !self.sources.problems.is_empty()
             || rejected.any(|rollback| rollback.hash == hash);
         let is_known = proofs::of_code(head, self.code).is_some();
-        spec.pin.is_some() || spec.suspend || (is_doubtful && is_known)
+        let is_spared = is_doubtful && is_known && !self.awaits_new_source(head);
+        spec.pin.is_some() || spec.suspend || is_spared
+    }
+
+    /// Whether it needs something that is missing from a source under a new name. The content of
+    /// the earlier name must not stand in, or a deploy with a misspelt name would succeed.
+    fn awaits_new_source(&self, head: &Head) -> bool {
+        let mut incomplete = self.sources.incomplete.iter();
+        incomplete.any(|source| !is_published(head, source))
     }
 }
