@@ -218,7 +218,12 @@ impl Coverage {
             "Workload",
             printable(&format!("{kind:?} {namespace}/{name}")),
         );
+        let workload = quorate_crds::WorkloadRef {
+            kind,
+            name: name.clone(),
+        };
         let state = match &self.config {
+            Some(config) if *config == workload.config_name() => "on".into(),
             Some(config) => format!("on, by the config {}", printable(config)),
             None if self.requested => "requested, but the operator has not begun it yet".into(),
             None => "off".into(),

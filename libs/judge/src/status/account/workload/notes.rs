@@ -121,7 +121,8 @@ fn without_copies(facts: &Facts<'_>) -> Option<String> {
     } else if let Some(obstacle) = &facts.inputs.protected.copy_obstacle {
         format!(", because {}", missing_copies::because(obstacle))
     } else {
-        ", probably because the API server could not reach the operator at their start".to_owned()
+        ", as happens if the operator is unreachable or a source is missing at their start"
+            .to_owned()
     };
     let names = name_list(plain.map(|row| row.pod.name.as_str()));
     (!names.is_empty()).then(|| {
