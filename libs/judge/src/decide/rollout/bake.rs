@@ -111,6 +111,10 @@ pub fn decide(context: &DecisionInput<'_>, published: &PublishedHead) -> Option<
     let is_late = inputs.seen_since(since) >= seconds + rollout.progress_deadline().seconds();
     let binding = gates::binding(rollout, head.revision, inputs);
     let mut gates = bake.evaluate(&binding, is_late, inputs);
+    // The logs take longest to tell, and must not replace the cause of a halt.
+    if is_halted && gates.have_only_logs_failed {
+        gates.failure = case.verdict_of_failed_release();
+    }
     // Gates ask the old pods while the first new pod is awaited. If no new pod ever runs, they
     // would ask forever, so they stop at the deadline.
     let is_pod_expected = inputs.seen_since(since) < rollout.progress_deadline().seconds();

@@ -30,6 +30,8 @@ pub struct Bake<'a> {
 pub struct GateResults {
     /// The verdict of the first gate that has failed too often.
     pub failure: Option<Verdict>,
+    /// Whether no gate but that of the logs has failed.
+    pub have_only_logs_failed: bool,
     /// The gates that have not passed yet, with their reasons.
     pub unmet: Vec<String>,
     /// Whether a gate waits for pods to become ready.
@@ -127,7 +129,10 @@ impl Bake<'_> {
                 .extend(unmet.map(|reason| format!("gate {}: {reason}", gate.name)));
         }
         // The logs can stop a change, and never make it wait.
-        results.failure = results.failure.or_else(|| log_verdict(inputs));
+        if results.failure.is_none() {
+            results.failure = log_verdict(inputs);
+            results.have_only_logs_failed = results.failure.is_some();
+        }
         results
     }
 

@@ -101,7 +101,7 @@ impl Case<'_> {
     }
 
     /// The verdict of a release that has failed, which outlasts its pods.
-    pub(super) fn verdict_of_failed_release(&self) -> Option<Verdict> {
+    pub(in crate::decide) fn verdict_of_failed_release(&self) -> Option<Verdict> {
         halt::standing(self.head, self.inputs).map(|failure| Verdict {
             cause: failure.cause,
             reason: failure.reason.clone(),

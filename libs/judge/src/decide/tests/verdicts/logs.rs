@@ -101,6 +101,17 @@ fn reason_of_return(shop: Shop) -> Option<ReturnReason> {
 }
 
 #[test]
+fn a_rollback_keeps_the_cause_of_its_halt_if_the_logs_tell_later() {
+    let mut halted = super::releases::failing_a_gate("image-a");
+    let cause = halted.head.rollout_state.health.failed_release.clone();
+    halted.logs.are_readable = true;
+    halted.gates.clear();
+    let shop = read(halted, flood()).after(30).step();
+    let rollback = shop.head.rollout_state.rolled_back.unwrap();
+    assert_eq!(rollback.reason, cause.unwrap().reason);
+}
+
+#[test]
 fn only_a_stop_by_the_logs_changes_a_trial() {
     let trying = || workers(&[OLD, OLD, CANARY]);
     let Action::Restore { reason, .. } = read(trying(), flood()).action() else {
