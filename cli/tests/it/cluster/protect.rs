@@ -436,7 +436,7 @@ async fn watch_waits_for_the_config_and_the_workload() {
     env.kubectl("set image deployment/front app=next");
     let (mut child, mut lines) = env.follow("watch deploy/front");
     let mut notes = child.stderr.take().unwrap();
-    line_with(&mut notes, "waiting for the operator to create").await;
+    line_with(&mut notes, "waiting for the operator to begin").await;
     env.protect().await;
     super::read_until(&mut lines, "the last change of Deployment awaited/front").await;
     observe("RolledBack", false).await;

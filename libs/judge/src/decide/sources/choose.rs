@@ -75,11 +75,15 @@ pub fn keep_copies<'p>(
     (kept != *choices).then_some(kept)
 }
 
-/// Whether the published content has a source under this very name.
+/// Whether pods need something that is missing from a source under a new name. The `published`
+/// files of the earlier name must not stand in, or a deploy with a misspelt name would succeed.
 #[must_use]
-pub fn is_published(head: &Head, source: &Source) -> bool {
-    let mut origins = head.bundle.files.keys().filter_map(|path| origin(path));
-    origins.any(|(published, _)| published == *source)
+pub fn awaits_new_source(present: &Content, published: &Bundle) -> bool {
+    let is_published = |source: &Source| {
+        let mut origins = published.files.keys().filter_map(|path| origin(path));
+        origins.any(|(known, _)| known == *source)
+    };
+    !present.incomplete.iter().all(is_published)
 }
 
 /// A new version of a protected workload's pod template.
@@ -110,14 +114,6 @@ impl NewVersion<'_> {
             || !self.sources.problems.is_empty()
             || rejected.any(|rollback| rollback.hash == hash);
         let is_known = proofs::of_code(head, self.code).is_some();
-        let is_spared = is_doubtful && is_known && !self.awaits_new_source(head);
-        spec.pin.is_some() || spec.suspend || is_spared
-    }
-
-    /// Whether it needs something that is missing from a source under a new name. The content of
-    /// the earlier name must not stand in, or a deploy with a misspelt name would succeed.
-    fn awaits_new_source(&self, head: &Head) -> bool {
-        let mut incomplete = self.sources.incomplete.iter();
-        incomplete.any(|source| !is_published(head, source))
+        spec.pin.is_some() || spec.suspend || (is_doubtful && is_known)
     }
 }

@@ -13,7 +13,7 @@ use crate::{
         delivery::{halt, set_wait::SetWait, settle_time, strays::Strays},
         facts::{Kept, PodRow, Stay, Times, proofs, words::name_list},
         pods::Row,
-        sources::{Hold, choose::is_published},
+        sources::Hold,
         verdict::returns,
     },
     observed::health::Awaited,
@@ -260,9 +260,11 @@ fn refused(facts: &Facts<'_>, problems: &Problems) -> Reading {
 /// Says so if pods still get what was deleted from their sources.
 fn kept_values(facts: &Facts<'_>) -> Option<String> {
     let incomplete = &facts.findings.sources.as_ref()?.incomplete;
-    let reduced = facts.lacking().filter(|lacking| {
-        incomplete.contains(&lacking.source) && is_published(facts.head, &lacking.source)
-    });
+    // A template that names a source which has never existed has no copies.
+    facts.workload.current()?.content.as_ref()?;
+    let reduced = facts
+        .lacking()
+        .filter(|lacking| incomplete.contains(&lacking.source));
     let reduced: Vec<_> = reduced.map(|lacking| lacking.source.to_string()).collect();
     let names = name_list(reduced.iter().map(String::as_str));
     (!names.is_empty()).then(|| {
