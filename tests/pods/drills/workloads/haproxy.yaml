@@ -1,4 +1,5 @@
-# One request in 100 fails. The health check gives each pod 50 requests a second.
+# One request in 100 fails. The health check gives each pod 50 requests a second. It accepts the
+# failures, so that HAProxy logs nothing and only its metrics show them.
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: proxy-conf}
@@ -23,6 +24,7 @@ data:
       http-request use-service prometheus-exporter
     backend load
       option httpchk GET /
+      http-check expect status 200,500
       timeout check 5s
       server self 127.0.0.1:8080 check inter 20ms
 ---
