@@ -4,7 +4,7 @@
 set -euo pipefail
 [ -z "${HELM:-}" ] || { echo "$HELM"; exit; }
 here=$(cd "$(dirname "$0")" && pwd)
-version=v4.3.1
+version=v4.3.3
 case ${1:-} in
   build) # FOLDER, for cache.sh
     GOBIN=$2 "$here/go.sh" "Helm $version" "two minutes" install -trimpath \
