@@ -1,4 +1,5 @@
-//! Allows for the order in which Argo CD writes: it prunes first, and then applies wave by wave.
+//! Allows for the order in which deploy tools write. Argo CD prunes first, and then applies wave by
+//! wave, and the Secret of an `ExternalSecret` appears after the workload that names it.
 
 use std::time::Duration;
 
@@ -15,17 +16,17 @@ use quorate_resolve::{ProblemKind, Problems};
 use super::run::Run;
 use crate::store::Store;
 
-/// How long a source may be gone before the status says so.
+/// How long a source may be missing before the status says so.
 const GRACE: Duration = Duration::from_secs(15);
 
-/// Returns how much longer the status waits for the successor of a source that has just been
-/// deleted. The pods keep what they have meanwhile.
+/// Returns how much longer the status waits for a source that has just been deleted or named. The
+/// pods keep what they have meanwhile.
 pub(super) fn time_for_successor(
     store: &Store,
     config: &DistributedConfig,
     run: &Run,
 ) -> Option<Duration> {
-    let is_awaited = lacks_only_sources(run) && has_lost_source(config, run);
+    let is_awaited = lacks_only_sources(run) && has_newly_missing_source(config, run);
     let waited = store.awaits_successor(&Key::of(config), is_awaited)?;
     Some(GRACE.saturating_sub(waited)).filter(|left| !left.is_zero())
 }
@@ -39,22 +40,18 @@ fn lacks_only_sources(run: &Run) -> bool {
     problems.is_some_and(|Problems(all)| all.iter().all(|of| of.kind == ProblemKind::SourceMissing))
 }
 
-/// Whether the status is about the config's spec and published revision, and about a source that no
-/// longer exists.
-fn has_lost_source(config: &DistributedConfig, run: &Run) -> bool {
+/// Whether the status is about the config's spec and published revision, and does not yet say that
+/// a source is missing.
+fn has_newly_missing_source(config: &DistributedConfig, run: &Run) -> bool {
     let Some(status) = &config.status else {
         return false;
     };
-    let has_existed = |name: &String| {
-        status
-            .observed_sources
-            .get(name)
-            .is_some_and(|version| !version.is_empty())
-    };
+    let is_reported =
+        |name: &String| (status.observed_sources.get(name)).is_some_and(String::is_empty);
     let mut sources = run.snapshot.view.versions();
     status.observed_generation == config.metadata.generation
         && status.revision == run.snapshot.published()
-        && sources.any(|(name, version)| version.is_empty() && has_existed(&name))
+        && sources.any(|(name, version)| version.is_empty() && !is_reported(&name))
 }
 
 /// The first reader of a config with a rollback that is in a later wave.
