@@ -191,9 +191,34 @@ async fn a_name_that_does_not_exist_gets_no_content_of_the_name_before() {
     env.apply(&web.to_string());
     let waiting = new_pod(&env, "web", &[&first]).await;
     assert_eq!(reads(&env, &waiting).0, name_of(&missing));
+    // The source may still arrive, as that of an ExternalSecret does.
+    plugin(&env, "watch deployment/web --timeout 2s", 4, "");
     env.reason("deployment-web", "SourceMissing").await;
     let status = plugin(&env, "status deployment/web", 0, "does not exist");
     assert!(!status.contains("revokes nothing"), "{status}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_waiting_edit_gives_a_misspelt_name_no_content() {
+    let fixture = fixture().await;
+    let env = TestEnv::new(&fixture.cluster);
+    let [mut map, mut web] = generated(0, "[1]");
+    web["metadata"]["annotations"]["quorate.io/settle-time"] = json!("1h");
+    env.apply(&map.to_string());
+    running_as(&env, &web).await;
+    map["data"]["app.json"] = json!("[2]");
+    env.apply(&map.to_string());
+    until_accepted(&env, "deployment", Some("Unknown")).await;
+
+    let [missing, web] = generated(1, "[3]");
+    env.apply(&web.to_string());
+    let stamped = wait_for("a pod of the stamped template", || async {
+        let pods = env.cluster.list("pod", &env.namespace).unwrap();
+        let is_stamped = |pod: &Value| pod["metadata"]["annotations"][STAMP].is_string();
+        (pods.into_iter().find(is_stamped)).ok_or_else(|| "there is none".to_owned())
+    });
+    let volume = &stamped.await.unwrap()["spec"]["volumes"][0];
+    assert_eq!(volume["configMap"]["name"], name_of(&missing));
 }
 
 #[tokio::test(flavor = "multi_thread")]

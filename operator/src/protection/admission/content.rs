@@ -14,7 +14,7 @@ use quorate_judge::{
         facts::Times,
         sources::{
             Comparison, Hold, Holds,
-            choose::{NewVersion, Occasion, awaits_new_source, keep_copies},
+            choose::{NewVersion, Occasion, keep_copies, may_stand_in},
             deploy_tools::Moment,
             rejected::Review,
         },
@@ -125,11 +125,9 @@ impl Admission<'_> {
                 times,
                 now: Timestamp::now(),
             };
-            let is_held_by_person = config.spec.pin.is_some() || config.spec.suspend;
-            let may_stand_in = is_held_by_person || !awaits_new_source(&present, &head.bundle);
-            if template.id.is_stamped_for(head.revision)
-                || (may_stand_in && version.gets_published(&config.spec, head))
-            {
+            let wants_published = template.id.is_stamped_for(head.revision)
+                || version.gets_published(&config.spec, head);
+            if wants_published && may_stand_in(&config.spec, &head.bundle, &present) {
                 (content.bundle, content.problems) = (head.bundle.clone(), Vec::new());
             }
         }

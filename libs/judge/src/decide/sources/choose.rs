@@ -75,15 +75,19 @@ pub fn keep_copies<'p>(
     (kept != *choices).then_some(kept)
 }
 
-/// Whether pods need something that is missing from a source under a new name. The `published`
-/// files of the earlier name must not stand in, or a deploy with a misspelt name would succeed.
+/// Whether the `published` files may take the place of the `present` sources. They must not replace
+/// what is missing from a source under a new name, or a deploy with a misspelt name would succeed.
 #[must_use]
-pub fn awaits_new_source(present: &Content, published: &Bundle) -> bool {
+pub fn may_stand_in(spec: &DistributedConfigSpec, published: &Bundle, present: &Content) -> bool {
     let is_published = |source: &Source| {
         let mut origins = published.files.keys().filter_map(|path| origin(path));
         origins.any(|(known, _)| known == *source)
     };
-    !present.incomplete.iter().all(is_published)
+    is_held_by_person(spec) || present.incomplete.iter().all(is_published)
+}
+
+const fn is_held_by_person(spec: &DistributedConfigSpec) -> bool {
+    spec.pin.is_some() || spec.suspend
 }
 
 /// A new version of a protected workload's pod template.
@@ -114,6 +118,6 @@ impl NewVersion<'_> {
             || !self.sources.problems.is_empty()
             || rejected.any(|rollback| rollback.hash == hash);
         let is_known = proofs::of_code(head, self.code).is_some();
-        spec.pin.is_some() || spec.suspend || (is_doubtful && is_known)
+        is_held_by_person(spec) || (is_doubtful && is_known)
     }
 }
