@@ -2,11 +2,12 @@
 
 use quorate_crds::WorkloadKind;
 use quorate_injection::request::list;
+use quorate_logs::Ignored;
 use quorate_protection::{
     Settings, metrics,
     restart::{FirstBatch, strategy},
 };
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::time_limit::AddedTime;
@@ -144,8 +145,10 @@ fn judges(workload: &Value, spec: &Value) -> Vec<&'static str> {
     let makes_request = readiness_probes(workload).any(|probe| probe["tcpSocket"].is_null());
     let has_probe = readiness_probes(workload).next().is_some();
     let has_gate = (list(&spec["rollout"]["gates"]).iter()).any(|gate| gate["podsReady"].is_null());
+    let ignored = Vec::deserialize(&spec["rollout"]["ignoreLogs"]).unwrap_or_default();
     let all = [
         ("crashes", true),
+        ("logs", !Ignored::is_everything(&ignored)),
         ("probe", makes_request),
         ("port", has_probe && !makes_request),
         ("metrics", has_metrics),

@@ -9,8 +9,8 @@ async fn the_survey_only_lists_and_needs_no_secrets() {
     env.kubectl("create deployment many --image=none --replicas=12");
     env.kubectl("delete configmap web-eu");
     let shown = [
-        "deployment/front   rolled back   reported      1 of 3    0s     crashes     NoReadinessProbe,NoCanaryWait",
-        "deployment/many    no sources    halted        2 of 12   1m     crashes     MovingTag\n",
+        "deployment/front   rolled back   reported      1 of 3    0s     crashes,logs   NoReadinessProbe,NoCanaryWait",
+        "deployment/many    no sources    halted        2 of 12   1m     crashes,logs   MovingTag\n",
         "NoCanaryWait: git owns minReadySeconds",
         "Deployment survey/front: configmap/web-eu does not exist",
         "CronJob (1)",

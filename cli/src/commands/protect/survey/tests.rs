@@ -69,22 +69,22 @@ fn row(snapshot: &Snapshot) -> String {
 fn a_row_follows_the_strategy() {
     #[rustfmt::skip]
     let cases = [
-        (Deployment, "replicas: 1", "rolled back | halted | 1 of 1 | 1m | crashes"),
-        (Deployment, "replicas: 12", "rolled back | halted | 2 of 12 | 1m | crashes"),
-        (Deployment, "replicas: 300", "rolled back | halted | 1 of 300 | 1m | crashes"),
-        (Deployment, "replicas: 12, strategy: {rollingUpdate: {maxSurge: 50%, maxUnavailable: 0}}", "rolled back | halted | 6 of 12 | 1m | crashes"),
-        (Deployment, "replicas: 2, strategy: {rollingUpdate: {maxSurge: 200%, maxUnavailable: 0}}", "rolled back | halted | 2 of 2 | 1m | crashes"),
-        (Deployment, "replicas: 12, minReadySeconds: 0", "rolled back | reported | 6 of 12 | 0s | crashes | NoReadinessProbe,NoCanaryWait"),
-        (Deployment, "replicas: 3, progressDeadlineSeconds: 40", "rolled back | halted | 1 of 3 | 30s | crashes | ShortDeadline"),
-        (Deployment, "replicas: 3, strategy: {type: Recreate}", "outage, rolled back | outage, reported | 3 of 3 | 0s | crashes | Outage"),
-        (Deployment, "replicas: 3, paused: true", "not tried | not tried | 0 of 3 | 0s | crashes | Paused"),
-        (Deployment, "replicas: 0", "not tried | not tried | 0 of 0 | 0s | crashes | NoPods"),
-        (StatefulSet, "replicas: 3", "rolled back | reported | 1 of 3 | 1m | crashes"),
-        (StatefulSet, "replicas: 3, minReadySeconds: 0", "rolled back | reported | 1 of 3 | 0s | crashes | NoReadinessProbe,NoCanaryWait"),
-        (StatefulSet, "replicas: 3, updateStrategy: {type: Recreate}", "outage, rolled back | outage, reported | 3 of 3 | 0s | crashes | Outage"),
-        (StatefulSet, "replicas: 1", "outage, rolled back | outage, reported | 1 of 1 | 0s | crashes | Outage"),
-        (StatefulSet, "replicas: 3, updateStrategy: {rollingUpdate: {partition: 3}}", "not tried | not tried | 0 of 3 | 0s | crashes | Partition"),
-        (DaemonSet, "updateStrategy: {rollingUpdate: {maxUnavailable: 25%}}", "rolled back | reported | 2 of 5 | 1m | crashes"),
+        (Deployment, "replicas: 1", "rolled back | halted | 1 of 1 | 1m | crashes,logs"),
+        (Deployment, "replicas: 12", "rolled back | halted | 2 of 12 | 1m | crashes,logs"),
+        (Deployment, "replicas: 300", "rolled back | halted | 1 of 300 | 1m | crashes,logs"),
+        (Deployment, "replicas: 12, strategy: {rollingUpdate: {maxSurge: 50%, maxUnavailable: 0}}", "rolled back | halted | 6 of 12 | 1m | crashes,logs"),
+        (Deployment, "replicas: 2, strategy: {rollingUpdate: {maxSurge: 200%, maxUnavailable: 0}}", "rolled back | halted | 2 of 2 | 1m | crashes,logs"),
+        (Deployment, "replicas: 12, minReadySeconds: 0", "rolled back | reported | 6 of 12 | 0s | crashes,logs | NoReadinessProbe,NoCanaryWait"),
+        (Deployment, "replicas: 3, progressDeadlineSeconds: 40", "rolled back | halted | 1 of 3 | 30s | crashes,logs | ShortDeadline"),
+        (Deployment, "replicas: 3, strategy: {type: Recreate}", "outage, rolled back | outage, reported | 3 of 3 | 0s | crashes,logs | Outage"),
+        (Deployment, "replicas: 3, paused: true", "not tried | not tried | 0 of 3 | 0s | crashes,logs | Paused"),
+        (Deployment, "replicas: 0", "not tried | not tried | 0 of 0 | 0s | crashes,logs | NoPods"),
+        (StatefulSet, "replicas: 3", "rolled back | reported | 1 of 3 | 1m | crashes,logs"),
+        (StatefulSet, "replicas: 3, minReadySeconds: 0", "rolled back | reported | 1 of 3 | 0s | crashes,logs | NoReadinessProbe,NoCanaryWait"),
+        (StatefulSet, "replicas: 3, updateStrategy: {type: Recreate}", "outage, rolled back | outage, reported | 3 of 3 | 0s | crashes,logs | Outage"),
+        (StatefulSet, "replicas: 1", "outage, rolled back | outage, reported | 1 of 1 | 0s | crashes,logs | Outage"),
+        (StatefulSet, "replicas: 3, updateStrategy: {rollingUpdate: {partition: 3}}", "not tried | not tried | 0 of 3 | 0s | crashes,logs | Partition"),
+        (DaemonSet, "updateStrategy: {rollingUpdate: {maxUnavailable: 25%}}", "rolled back | reported | 2 of 5 | 1m | crashes,logs"),
     ];
     for (kind, spec, expected) in cases {
         assert_eq!(
@@ -99,10 +99,10 @@ fn a_row_follows_the_strategy() {
 fn a_row_follows_the_pods_and_the_namespaces_label() {
     #[rustfmt::skip]
     let cases = [
-        ("readinessProbe: {tcpSocket: {}}", "1m | crashes,port"),
-        ("readinessProbe: {periodSeconds: 30, failureThreshold: 3}", "1m33s | crashes,probe"),
-        ("ports: [{name: http-metrics, containerPort: 90}]", "1m | crashes,metrics"),
-        ("ports: [{containerPort: 80, hostPort: 80}]", "1m | crashes | HostPort"),
+        ("readinessProbe: {tcpSocket: {}}", "1m | crashes,logs,port"),
+        ("readinessProbe: {periodSeconds: 30, failureThreshold: 3}", "1m33s | crashes,logs,probe"),
+        ("ports: [{name: http-metrics, containerPort: 90}]", "1m | crashes,logs,metrics"),
+        ("ports: [{containerPort: 80, hostPort: 80}]", "1m | crashes,logs | HostPort"),
     ];
     for (container, expected) in cases {
         let snapshot = with_workload(
@@ -122,6 +122,16 @@ fn a_row_follows_the_pods_and_the_namespaces_label() {
     );
     assert!(row(&snapshot).starts_with("not covered | not covered"));
     assert_eq!(survey(&snapshot).summary.requested, 1);
+}
+
+#[test]
+fn logs_judge_nothing_if_all_lines_are_ignored() {
+    let mut snapshot = Snapshot::default();
+    let mut workload = object("spec: {template: {spec: {containers: [name: app]}}}");
+    workload["metadata"]["annotations"] = json!({"quorate.io/ignore-logs": "*"});
+    snapshot.add_workload(Deployment, workload);
+    let row = row(&snapshot);
+    assert!(row.contains("crashes") && !row.contains("logs"), "{row}");
 }
 
 #[test]

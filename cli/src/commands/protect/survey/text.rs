@@ -150,11 +150,11 @@ fn summary(summary: &Summary) -> Vec<String> {
         let after_outage = (*taken_back_after_outage > 0)
             .then(|| format!(", and in {taken_back_after_outage} more after an outage"));
         let own = (*requested > 0)
-            .then(|| format!(", or for their own settings where a * marks them ({requested})"));
+            .then(|| format!(" A * marks workloads that already ask for protection ({requested}), whose rows are for their own settings."));
         lines.extend([
             format!("A bad edit would be rolled back in {taken_back} of {all}{}. A bad release would be halted in {halted}.", after_outage.unwrap_or_default()),
             format!("Workloads with an obstacle to protection: {with_obstacles}. Workloads whose next pod may fail on an edit that is already there: {at_risk}. This survey may miss an edit that only removed a key."),
-            format!("The rows are for the annotation `quorate.io/protect: releases`{}. `kubectl quorate protect WORKLOAD` has the details of one.", own.unwrap_or_default()),
+            format!("The rows show what the annotation `quorate.io/protect: releases` would do.{} `kubectl quorate protect WORKLOAD` has the details of one.", own.unwrap_or_default()),
         ]);
     }
     let kinds: Vec<_> = (summary.not_covered.iter())
