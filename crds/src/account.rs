@@ -534,7 +534,7 @@ impl fmt::Display for ChangeOutcome {
             Self::Passed => "passed",
             Self::Untried => "not tried",
             Self::Promoted => "let through",
-            Self::Reverted => "rolled back the failed change",
+            Self::Reverted => "reverted the failed change",
             Self::Replaced => "replaced during its trial",
             Self::Halted => "halted",
             Self::TakenBack => "rolled back",

@@ -92,7 +92,7 @@ test("a halt shows both values, and its difference and log outlast the rollback"
   await shows(page, new RegExp(`${canary} crashed`), fact("Why it failed"));
   await page.reload();
   await shows(page, evidence, ".file");
-  await shows(page, /Rolled back the failed change .* Halted/, "[aria-label=Changes]");
+  await shows(page, /Reverted the failed change .* Halted/, "[aria-label=Changes]");
 });
 
 test("the dialogs of a release show its variable and its ConfigMap", async () => {

@@ -31,7 +31,7 @@ const OUTCOMES = {
   Passed: "Passed",
   Untried: "Not tried",
   Promoted: "Let through",
-  Reverted: "Rolled back the failed change",
+  Reverted: "Reverted the failed change",
   Replaced: "Replaced during its trial",
   Halted: "Halted",
   TakenBack: "Rolled back",

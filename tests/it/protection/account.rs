@@ -113,7 +113,7 @@ async fn a_halted_release_is_told_by_its_variable_before_and_after_the_rollback(
         &env,
         "history deployment/web",
         0,
-        "rolled back the failed change",
+        "reverted the failed change",
     );
     assert_eq!(history.matches("halted").count(), 1, "{history}");
     assert!(!history.contains("configmap"), "{history}");

@@ -92,7 +92,7 @@ async fn a_rejected_change_stays_readable_and_keeps_its_outcome() {
     story.follow().await;
     assert_eq!(
         outcomes(&story),
-        ["passed", "rolled back the failed change", "rolled back"]
+        ["passed", "reverted the failed change", "rolled back"]
     );
     assert!(
         story.account().history[2]

@@ -41,7 +41,7 @@ fn a_tools_rollback_leaves_the_failure_and_its_cause() {
     assert_eq!(
         changes(&story),
         [
-            "Helm: variable MODE: rolled back the failed change",
+            "Helm: variable MODE: reverted the failed change",
             "Helm: variable MODE: halted"
         ]
     );
@@ -75,7 +75,7 @@ fn a_held_change_stays_in_the_list_after_its_source_is_reverted() {
         .holding("secret/db", None)
         .with(|story| story.findings.lacking.clear());
     let story = story.run().run();
-    let reverted = "kubectl edit: secret/db (password): rolled back the failed change";
+    let reverted = "kubectl edit: secret/db (password): reverted the failed change";
     assert_eq!(changes(&story), [reverted, held]);
     assert_eq!(story.account().summary, "up to date");
 }

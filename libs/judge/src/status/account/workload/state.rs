@@ -324,7 +324,7 @@ fn in_progress(facts: &Facts<'_>) -> Reading {
             "its pods have only just started, so it begins within two minutes".to_owned()
         } else {
             let settle_time = settle_time(&facts.config.spec);
-            format!("further changes can join it for {settle_time}")
+            format!("it begins after {settle_time} without a further edit")
         };
         return Reading::new(State::Waiting, About::Current, &cause, None);
     }
