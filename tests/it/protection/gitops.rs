@@ -199,22 +199,27 @@ async fn a_name_that_does_not_exist_gets_no_content_of_the_name_before() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_waiting_edit_gives_a_misspelt_name_no_content() {
+async fn a_new_password_gives_a_misspelt_name_no_content() {
     let fixture = fixture().await;
-    let env = TestEnv::new(&fixture.cluster);
-    let [mut map, mut web] = generated(0, "[1]");
-    web["metadata"]["annotations"]["quorate.io/settle-time"] = json!("1h");
+    let env = with_sources(&fixture.cluster);
+    let with_password = |[map, mut web]: [Value; 2]| {
+        web["spec"]["template"]["spec"]["containers"][0]["envFrom"] =
+            json!([{"secretRef": {"name": "web"}}]);
+        [map, web]
+    };
+    let [map, web] = with_password(generated(0, "[1]"));
     env.apply(&map.to_string());
-    running_as(&env, &web).await;
-    map["data"]["app.json"] = json!("[2]");
-    env.apply(&map.to_string());
-    until_accepted(&env, "deployment", Some("Unknown")).await;
-
-    let [missing, web] = generated(1, "[3]");
+    let first = running_as(&env, &web).await;
+    let [missing, web] = with_password(generated(1, "[2]"));
     env.apply(&web.to_string());
+    new_pod(&env, "web", &[&first]).await;
+    env.reason("deployment-web", "SourceMissing").await;
+
+    set_password(&env, "rotated");
     let stamped = wait_for("a pod of the stamped template", || async {
         let pods = env.cluster.list("pod", &env.namespace).unwrap();
-        let is_stamped = |pod: &Value| pod["metadata"]["annotations"][STAMP].is_string();
+        let stamp_of = |pod: &Value| pod["metadata"]["annotations"][STAMP].clone();
+        let is_stamped = |pod: &Value| stamp_of(pod) != stamp_of(&first);
         (pods.into_iter().find(is_stamped)).ok_or_else(|| "there is none".to_owned())
     });
     let volume = &stamped.await.unwrap()["spec"]["volumes"][0];
