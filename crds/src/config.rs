@@ -107,7 +107,7 @@ pub struct DistributedConfigSpec {
     pub outputs: Vec<Output>,
 
     /// Restarts workloads that cannot reload their files. Requires the chart's value
-    /// workloads.enabled.
+    /// workloads.enabled or protection.enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restart: Option<Restart>,
 

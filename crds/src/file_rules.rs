@@ -19,7 +19,7 @@ pub enum Accidents {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FileValidation {
-    /// A path of spec.files.
+    /// The path of one of the config's files.
     #[schemars(length(min = 1, max = 1024))]
     pub path: String,
 
@@ -48,7 +48,7 @@ pub struct FileValidation {
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Transition {
-    /// A path of spec.files, whose new and published values are `self` and `oldSelf`. The rule is
+    /// The path of a file, whose new and published values are `self` and `oldSelf`. The rule is
     /// skipped while the file is not published.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 1024))]

@@ -726,7 +726,7 @@ spec:
               restart:
                 description: |-
                   Restarts workloads that cannot reload their files. Requires the chart's value
-                  workloads.enabled.
+                  workloads.enabled or protection.enabled.
                 properties:
                   maxConcurrent:
                     description: How many workloads restart at a time, 1 by default.
@@ -1351,7 +1351,7 @@ spec:
                           - Text
                           type: string
                         path:
-                          description: A path of spec.files.
+                          description: The path of one of the config's files.
                           maxLength: 1024
                           minLength: 1
                           type: string
@@ -1428,7 +1428,7 @@ spec:
                       properties:
                         file:
                           description: |-
-                            A path of spec.files, whose new and published values are `self` and `oldSelf`. The rule is
+                            The path of a file, whose new and published values are `self` and `oldSelf`. The rule is
                             skipped while the file is not published.
                           maxLength: 1024
                           minLength: 1
