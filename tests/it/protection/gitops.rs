@@ -199,18 +199,18 @@ async fn a_name_that_does_not_exist_gets_no_content_of_the_name_before() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_password_gives_a_misspelt_name_no_content() {
+async fn a_password_passes_a_misspelt_name_that_stays_red() {
     let fixture = fixture().await;
     let env = with_sources(&fixture.cluster);
     let with_password = |[map, mut web]: [Value; 2]| {
-        web["spec"]["template"]["spec"]["containers"][0]["envFrom"] =
-            json!([{"secretRef": {"name": "web"}}]);
+        web["spec"]["template"]["spec"]["initContainers"] =
+            json!([{"name": "init", "image": "none", "envFrom": [{"secretRef": {"name": "web"}}]}]);
         [map, web]
     };
     let [map, web] = with_password(generated(0, "[1]"));
     env.apply(&map.to_string());
     let first = running_as(&env, &web).await;
-    let [missing, web] = with_password(generated(1, "[2]"));
+    let [_, web] = with_password(generated(1, "[2]"));
     env.apply(&web.to_string());
     new_pod(&env, "web", &[&first]).await;
     env.reason("deployment-web", "SourceMissing").await;
@@ -222,8 +222,10 @@ async fn a_new_password_gives_a_misspelt_name_no_content() {
         let is_stamped = |pod: &Value| stamp_of(pod) != stamp_of(&first);
         (pods.into_iter().find(is_stamped)).ok_or_else(|| "there is none".to_owned())
     });
-    let volume = &stamped.await.unwrap()["spec"]["volumes"][0];
-    assert_eq!(volume["configMap"]["name"], name_of(&missing));
+    let stamped = stamped.await.unwrap();
+    assert_eq!(password(&env, &stamped), "rotated");
+    report(&env, &stamped, true);
+    plugin(&env, "watch deployment/web", 3, "does not exist");
 }
 
 #[tokio::test(flavor = "multi_thread")]

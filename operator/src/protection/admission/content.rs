@@ -125,9 +125,10 @@ impl Admission<'_> {
                 times,
                 now: Timestamp::now(),
             };
-            let wants_published = template.id.is_stamped_for(head.revision)
-                || version.gets_published(&config.spec, head);
-            if wants_published && may_stand_in(&config.spec, &head.bundle, &present) {
+            if template.id.is_stamped_for(head.revision)
+                || (version.gets_published(&config.spec, head)
+                    && may_stand_in(&config.spec, &head.bundle, &present))
+            {
                 (content.bundle, content.problems) = (head.bundle.clone(), Vec::new());
             }
         }
