@@ -90,6 +90,13 @@ async fn production_is_not_done_while_staging_tries_its_change() {
 
     staging(2);
     env.until("staging", "the trial", is_tried).await;
+    // Until then, `watch` waits for the operator, and gives that as its reason.
+    let head = format!("Secret {}/staging.quorate", env.namespace);
+    let version = env.get("secret", "staging.quorate")["metadata"]["resourceVersion"].take();
+    env.until("production", "staging's trial", |config| {
+        config["status"]["observedSources"][&head] == version
+    })
+    .await;
     plugin(&env, "watch production --timeout 2s").says(4, "is still trying a change");
     plugin(&env, "status production --exit-code").says(4, "is still trying a change");
     plugin(&env, "promote staging --force").ok();
