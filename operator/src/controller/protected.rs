@@ -194,6 +194,7 @@ impl Protected<'_> {
         Box::pin(running.note_plain_pods(self.snapshot.head(), &findings, is_blocked)).await;
         findings.behind_pin = (self.config.spec.pin.as_ref()).map(|_| present.bundle.hash());
         findings.template = Some(workload.template.clone());
+        findings.signal = workload.state.marks.signal;
         findings.is_template_refused =
             Box::pin(self.is_template_refused(workload, present, &findings)).await?;
         let written = |source: &Source| Some(findings.writes.get(source)?.at);

@@ -184,10 +184,9 @@ async fn finish(
     access: Option<&AccessStatus>,
 ) -> Result<Option<Duration>, RunError> {
     let (client, store, key) = (&operator.client, &operator.store, Key::of(&**config));
-    // A write of the workload may have shown a template that this run has not judged.
-    let template = (store.protections.get(&key).workload).map(|workload| workload.template.clone());
-    let both = run.findings.template.as_ref().zip(template.as_ref());
-    if both.is_some_and(|(judged, present)| !judged.is_like(present)) {
+    // The workload is read again around each of its writes.
+    let workload = store.protections.get(&key).workload;
+    if workload.is_some_and(|workload| run.findings.has_missed_a_release(&workload)) {
         return Ok(Some(Duration::ZERO));
     }
     let is_active = run.snapshot.active_rollout().is_some();

@@ -12,11 +12,15 @@ use std::{sync::Arc, time::Duration};
 use axum::{Router, body::Body, extract::State, response::IntoResponse, routing::post};
 use futures::{StreamExt, stream};
 use http::StatusCode;
+use jiff::Timestamp;
 use kube::{Api, Client};
 use quorate_client::{ApiError, found};
 use quorate_crds::{DistributedConfig, DistributedConfigStatus, WorkloadRef};
 use quorate_injection::request::list;
-use quorate_judge::{Key, observed::Answer};
+use quorate_judge::{
+    Key,
+    observed::{Answer, Signal},
+};
 use quorate_resolve::workload::is_name;
 use serde_json::{Value, json};
 use tokio::{
@@ -177,14 +181,14 @@ impl Holder {
     /// request finds nothing to write.
     async fn signal(&self, config: &Key, request: &Value) -> Result<(), ApiError> {
         let (new, old) = (&request["object"], &request["oldObject"]);
-        let shown = marks_of(old).signal.map(|signal| signal.answer);
+        let shown = marks_of(old).signal;
+        let is_waiting = shown.is_some_and(|signal| signal.answer == Answer::Wait);
         // Another webhook may still refuse a new template, so its sources must go on waiting.
         let keeps_template = new["spec"]["template"] == old["spec"]["template"];
-        let must_wait =
-            keeps_template && (shown == Some(Answer::Wait) || self.may_lack_change(config).await?);
+        let must_wait = keeps_template && (is_waiting || self.may_lack_change(config).await?);
         let kind = new["kind"].as_str().and_then(|kind| kind.parse().ok());
         let name = request["name"].as_str().map(str::to_owned);
-        let needs_write = shown != must_wait.then_some(Answer::Wait);
+        let needs_write = Signal::needs_write(shown, must_wait, Timestamp::now());
         let (Some(kind), Some(name), true) = (kind, name, needs_write) else {
             return Ok(());
         };

@@ -13,7 +13,7 @@ use quorate_crds::{
 use quorate_resolve::workload::{Content, Live, MAX_SOURCES, Source};
 
 use super::{Independence, LackingSource, LaterWave};
-use crate::observed::{LastWrite, TemplateId, peers::Reader};
+use crate::observed::{LastWrite, ObservedWorkload, Signal, TemplateId, peers::Reader};
 
 /// The findings of one reconcile.
 #[derive(Clone, Debug, Default)]
@@ -56,6 +56,8 @@ pub struct Findings {
     pub origins: BTreeMap<String, String>,
     /// The pod template that was judged.
     pub template: Option<TemplateId>,
+    /// What the workload then told Helm.
+    pub signal: Option<Signal>,
     /// Whether that template has brought a change that is invalid, or an accident.
     pub is_template_refused: bool,
     /// A reader of the config that Argo CD applies only when the config is healthy.
@@ -69,6 +71,15 @@ pub struct Findings {
 }
 
 impl Findings {
+    /// Whether a release has reached the workload since it was judged. The run must not report
+    /// then, or it would end the wait of that release, which would succeed.
+    #[must_use]
+    pub fn has_missed_a_release(&self, present: &ObservedWorkload) -> bool {
+        self.template.as_ref().is_some_and(|judged| {
+            !judged.is_like(&present.template) || self.signal != present.state.marks.signal
+        })
+    }
+
     /// Adds the findings to a new status. `None` stands for the config's unchanged status.
     #[must_use]
     pub fn add_to(

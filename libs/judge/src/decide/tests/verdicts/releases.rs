@@ -249,3 +249,27 @@ fn nothing_is_judged_while_protection_is_off() {
         );
     }
 }
+
+#[test]
+fn a_run_reports_nothing_of_a_later_release() {
+    use crate::{
+        observed::{Answer, Signal},
+        status::Findings,
+    };
+    let workload = |code| {
+        let inputs = release(code, ("new", Serving(20))).inputs();
+        (*inputs.workload.unwrap()).clone()
+    };
+    let mut judged = workload("image-a");
+    let findings = Findings {
+        template: Some(judged.template.clone()),
+        ..Findings::default()
+    };
+    assert!(!findings.has_missed_a_release(&judged));
+    assert!(findings.has_missed_a_release(&workload("image-b")));
+
+    // Helm applies the same template again.
+    let (answer, since) = (Answer::Wait, jiff::Timestamp::UNIX_EPOCH);
+    judged.state.marks.signal = Some(Signal { answer, since });
+    assert!(findings.has_missed_a_release(&judged));
+}
