@@ -256,17 +256,17 @@ fn a_run_reports_nothing_of_a_later_release() {
         observed::{Answer, Signal},
         status::Findings,
     };
-    let workload = |code| {
-        let inputs = release(code, ("new", Serving(20))).inputs();
-        (*inputs.workload.unwrap()).clone()
-    };
-    let mut judged = workload("image-a");
+    let inputs = release("image-a", ("new", Serving(20))).inputs();
+    let mut judged = (*inputs.workload.unwrap()).clone();
     let findings = Findings {
         template: Some(judged.template.clone()),
         ..Findings::default()
     };
     assert!(!findings.has_missed_a_release(&judged));
-    assert!(findings.has_missed_a_release(&workload("image-b")));
+
+    let mut next = judged.clone();
+    next.template.spec = "image-b".into();
+    assert!(findings.has_missed_a_release(&next));
 
     // Helm applies the same template again.
     let (answer, since) = (Answer::Wait, jiff::Timestamp::UNIX_EPOCH);
