@@ -142,8 +142,7 @@ pub async fn show(
     };
     let (marks, verdict) = (marks_of(&stored), wanted.verdict.as_ref());
     let has_moved_on = judged.is_some_and(|judged| {
-        !identify(pod_template(&stored)).is_like(&judged.template)
-            || marks.signal != judged.state.marks.signal
+        !judged.has_same_release(&identify(pod_template(&stored)), marks.signal)
     });
     if has_moved_on || wanted.is_shown(shown(&stored).as_ref(), marks) {
         return Ok(());

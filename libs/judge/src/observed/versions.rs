@@ -8,7 +8,7 @@ use quorate_protection::{Settings, batch::Batch, pacing::Wait, restart::RestartC
 use quorate_resolve::workload::{Source, Use};
 use sha2::{Digest, Sha256};
 
-use super::{LastWrite, Template, health::Origin};
+use super::{LastWrite, Signal, Template, health::Origin};
 
 /// What stands between the name of a source and the suffix in the name of its copy.
 pub const COPY_INFIX: &str = ".q-";
@@ -206,6 +206,13 @@ impl TemplateVersion {
 }
 
 impl ObservedWorkload {
+    /// Whether another read of the workload shows the same release. A release brings another
+    /// template, or at least another signal.
+    #[must_use]
+    pub fn has_same_release(&self, template: &TemplateId, signal: Option<Signal>) -> bool {
+        self.template.is_like(template) && self.state.marks.signal == signal
+    }
+
     /// Whether its rollout can wait at its first new pods.
     #[must_use]
     pub fn can_wait(&self) -> bool {

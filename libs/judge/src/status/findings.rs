@@ -75,9 +75,8 @@ impl Findings {
     /// then, or it would end the wait of that release, which would succeed.
     #[must_use]
     pub fn has_missed_a_release(&self, present: &ObservedWorkload) -> bool {
-        self.template.as_ref().is_some_and(|judged| {
-            !judged.is_like(&present.template) || self.signal != present.state.marks.signal
-        })
+        (self.template.as_ref())
+            .is_some_and(|judged| !present.has_same_release(judged, self.signal))
     }
 
     /// Adds the findings to a new status. `None` stands for the config's unchanged status.
