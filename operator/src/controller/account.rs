@@ -221,9 +221,11 @@ async fn helm_history(
         .filter(|lacking| {
             lacking.hold == Some(Hold::Rejected) && findings.awaiting_release.is_none()
         })
-        .filter_map(|lacking| findings.writes.get(&lacking.source));
-    let write = (workload.template_write.iter().chain(rejected))
-        .filter(|write| write.tool == Tool::Helm && workload.versions.len() > 1)
+        .filter_map(|lacking| findings.writes.get(&lacking.source))
+        .filter(|write| matches!(write.tool, Tool::Helm | Tool::Flux));
+    let released = (workload.template_write.iter()).filter(|write| write.tool == Tool::Helm);
+    let write = (released.chain(rejected))
+        .filter(|_| workload.versions.len() > 1)
         .max_by_key(|write| write.at);
     match (write, protections.get(key).helm_history) {
         (None, _) => Arc::default(),

@@ -414,3 +414,28 @@ fn a_password_that_has_gone_on_alone_needs_no_correction() {
         Some("correct the change, which is still in configmap/web")
     );
 }
+
+#[test]
+fn a_missed_rollback_names_the_cure_of_its_tool() {
+    use super::story::{helm_history, source};
+    use crate::observed::Tool;
+    for (tool, has_succeeded, cure) in [
+        (Tool::Helm, true, Some("--server-side=true")),
+        (Tool::Flux, true, Some("serverSideApply: enabled")),
+        (Tool::Flux, false, None),
+        (Tool::ArgoCd, true, None),
+    ] {
+        let story = Story::taken_back()
+            .lacking("configmap/web", Some(Hold::Rejected))
+            .with(|story| {
+                let write = story.findings.writes.get_mut(&source("configmap/web"));
+                write.unwrap().tool = tool;
+                story.helm_history = helm_history(&[(-500, true), (0, has_succeeded)]);
+            })
+            .run();
+        let notes = &story.account().notes;
+        let note = notes.iter().find(|note| note.contains("reported success"));
+        let has_cure = note.map(|note| cure.is_some_and(|cure| note.contains(cure)));
+        assert_eq!(has_cure, cure.map(|_| true), "{notes:?}");
+    }
+}

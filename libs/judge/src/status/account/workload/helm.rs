@@ -73,20 +73,28 @@ pub(super) fn answer(
     (is_on_its_way && facts.replaces_pods()).then_some(Answer::Wait)
 }
 
-/// Says so if Helm has reported success for a change that was then rolled back.
+/// Says so if Helm or Flux's HelmRelease has reported success for a change that was then rolled
+/// back.
 pub(super) fn missed_rollback(facts: &Facts<'_>, reading: &Reading) -> Option<String> {
     let writes = (facts.lacking()).filter_map(|of| facts.findings.writes.get(&of.source));
-    let by_helm = writes.filter(|write| write.tool == Tool::Helm);
-    let written_at = by_helm.map(|write| write.at).max()?;
-    let revision = (facts.helm_history.iter()).rfind(|revision| revision.began <= written_at)?;
+    let by_helm = writes.filter(|write| matches!(write.tool, Tool::Helm | Tool::Flux));
+    let write = by_helm.max_by_key(|write| write.at)?;
+    let revision = (facts.helm_history.iter()).rfind(|revision| revision.began <= write.at)?;
     if reading.about != About::Rejected || !revision.has_succeeded {
         return None;
     }
-    let mut note = format!(
-        "Helm has reported success for this change, because it did not wait for the trial. Helm 4 \
-         does so with `--wait --server-side=true`, and after Helm 3 you can run {}",
-        facts.inputs.command("watch")
-    );
+    let mut note = if write.tool == Tool::Flux {
+        "Flux has reported success for this change, because it did not wait for the trial. It \
+         waits from the next upgrade on if the HelmRelease has \
+         `spec.upgrade.serverSideApply: enabled`, and neither `waitStrategy` nor `disableWait`"
+            .to_owned()
+    } else {
+        format!(
+            "Helm has reported success for this change, because it did not wait for the trial. \
+             Helm 4 does so with `--wait --server-side=true`, and after Helm 3 you can run {}",
+            facts.inputs.command("watch")
+        )
+    };
     if facts.workload.reference.kind == WorkloadKind::StatefulSet {
         let protect = facts.inputs.command("protect");
         note +=
