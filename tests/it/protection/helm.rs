@@ -166,7 +166,16 @@ async fn helm_4_waits_for_readers_that_take_turns() {
     let release = Release::install(cluster, helm_4(cluster), &both).await;
     let before = stamp(&release.env.get("deployment", "web")).map(str::to_owned);
     release.fails("");
-    let web = until_verdict(&release.env, ("deployment", "web"), Some("FailedElsewhere")).await;
+    // The reason is `FailedElsewhere` only until Helm has marked its release as failed.
+    let web = until_verdict(&release.env, ("deployment", "web"), Some("DeployFailed")).await;
+    let names_the_cause = |config: &Value| {
+        let notes = config["status"]["account"]["notes"].to_string();
+        notes.contains("api") && notes.contains("configmap/web")
+    };
+    (release
+        .env
+        .until("deployment-web", "the cause", names_the_cause))
+    .await;
     assert_eq!(stamp(&web), before.as_deref());
     release.deploy("better", "").unwrap();
     assert!(release.all_run("better"));

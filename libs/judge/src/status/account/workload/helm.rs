@@ -73,7 +73,7 @@ pub(super) fn answer(
     (is_on_its_way && facts.replaces_pods()).then_some(Answer::Wait)
 }
 
-/// Says so if Helm or Flux's HelmRelease has reported success for a change that was then rolled
+/// Says so if Helm or Flux has reported success for a change that was then rolled
 /// back.
 pub(super) fn missed_rollback(facts: &Facts<'_>, reading: &Reading) -> Option<String> {
     let writes = (facts.lacking()).filter_map(|of| facts.findings.writes.get(&of.source));
